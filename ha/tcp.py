@@ -18,7 +18,7 @@ from typing import NoReturn, Protocol
 
 import trio
 
-from ha.world import Listener, Network, Stream
+from ha.world import Identity, Listener, Network, Stream
 
 _BACK_OFF_S = 0.1
 _SHORTAGES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL, errno.EAGAIN})
@@ -51,6 +51,11 @@ class Traffic(Protocol):
 def peer_of(stream: Stream) -> str:
     """Return the remote address of a connection as ``ip:port``, or an empty string if it is unknown."""
     return str(getattr(stream, "peer", ""))
+
+
+def identity_of(stream: Stream) -> Identity | None:
+    """Return the subject of the client's verified certificate, if any. It is known once data was received."""
+    return getattr(stream, "identity", None)
 
 
 async def relay(net: Network, client: Stream, server: Stream, traffic: Traffic, *, close_timeout_s: float) -> bool:

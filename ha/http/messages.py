@@ -13,7 +13,7 @@ from urllib.parse import parse_qsl, unquote
 
 import msgspec
 
-from ha.world import Stream
+from ha.world import Identity, Stream
 
 Send: TypeAlias = Callable[[bytes], Awaitable[None]]
 """Sends one piece of a streamed body, and returns when the transport has accepted it. One caller at a time."""
@@ -31,6 +31,8 @@ class Request(msgspec.Struct, frozen=True):
     body: bytes = b""
     peer: str = ""
     """Address of the client as ``ip:port`` if the transport knows it, for logs."""
+    identity: Identity | None = None
+    """The subject of the client's verified certificate. None: it sent none, or the connection has no TLS."""
 
     @property
     def path(self) -> str:

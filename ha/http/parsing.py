@@ -17,6 +17,7 @@ from typing import NamedTuple
 import httptools
 
 from ha.http.messages import Limits, Request
+from ha.world import Identity
 
 
 class Rejection(NamedTuple):
@@ -81,6 +82,7 @@ class RequestReader:
         "_peer",
         "_url",
         "closing",
+        "identity",
         "in_head",
         "in_message",
         "rejection",
@@ -97,6 +99,7 @@ class RequestReader:
         self._limits = limits
         self._header_bytes = limits.header_bytes
         self._peer = peer
+        self.identity: Identity | None = None
         self._parser = httptools.HttpRequestParser(self)
         self._head_bytes = self._body_bytes = 0
         self._url = b""
@@ -191,6 +194,7 @@ class RequestReader:
             self._headers,
             (body[0] if len(body) == 1 else b"".join(body)) if body else b"",
             self._peer,
+            self.identity,
         )
         self.requests.append(Incoming(request, keep_alive, parser.get_http_version() == "1.0"))
         self.closing = not keep_alive

@@ -35,7 +35,7 @@ import trio
 from ha.http.encoding import CONTINUE, LAST_CHUNK, encode_chunk, encode_response, encode_stream_head
 from ha.http.messages import Handler, Limits, Log, Request, Response, StreamingResponse, Takeover, Tunnel
 from ha.http.parsing import Incoming, Rejection, RequestReader
-from ha.tcp import accept_forever, peer_of
+from ha.tcp import accept_forever, identity_of, peer_of
 from ha.world import Listener, Stream
 from ha.world.blocking import call_if_blocked
 
@@ -292,6 +292,7 @@ class _Connection:
                     if _HTTP2_PREFACE.startswith(self.http2_data):
                         continue
                     data, self.http2_data = self.http2_data, None
+                reader.identity = identity_of(self._stream)
                 reader.feed(data)
         self._awaiting_request = False
         self.deadline = self._message_deadline = inf

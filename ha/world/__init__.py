@@ -44,6 +44,7 @@ from ha.world.disturbances import (
     SlowDisk,
     TornWrite,
 )
+from ha.world.tls import Identity
 
 __all__ = [
     "SIGNALS",
@@ -65,6 +66,7 @@ __all__ = [
     "Evidence",
     "File",
     "Host",
+    "Identity",
     "Link",
     "Listener",
     "Mount",

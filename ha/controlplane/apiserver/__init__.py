@@ -63,6 +63,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     etcd: list[str]
     """Client addresses: that of the local member (stacked etcd), or those of all members (external etcd)."""
     port: int = 6443
+    secure: bool = False
+    """Whether clients need credentials. False: a request without credentials is the administrator's."""
     store_request_timeout_s: float = 5.0
     store_probe_period_s: float = 0.5
     store_probe_window_s: float = 1.5
