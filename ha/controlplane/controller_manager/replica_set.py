@@ -70,6 +70,8 @@ class ReplicaSetController(PodOwnerController):
         shown: list[Object] = (owner.get("status") or {}).get("conditions") or []
         if failure is None:
             return [c for c in shown if c.get("type") != REPLICA_FAILURE]
+        if condition(owner, REPLICA_FAILURE) is not None:
+            return shown  # each message names another Pod, and each change of the status would cause another attempt
         failed = {"type": REPLICA_FAILURE, "status": "True", "reason": "FailedCreate", "message": failure.message}
         return with_condition(shown, failed, self._now())
 
