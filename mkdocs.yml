@@ -51,6 +51,7 @@ nav:
       - The two worlds: explanation/worlds.md
       - Questions of operators: explanation/questions.md
       - Checkers: explanation/checkers.md
+      - TLS: explanation/tls.md
       - Limits: explanation/limits.md
       - Decisions: explanation/decisions.md
   - Contributing:

@@ -20,7 +20,7 @@ from msgspec import Meta
 from ha import http, tcp
 from ha.balancer.backends import Backend, CheckResult, Pool, State
 from ha.balancer.statistics import statistics_handler
-from ha.world import Address, Host, Stream
+from ha.world import Address, Credentials, Host, Stream, with_tls
 
 _RECHECK_S = 0.1
 """Delay before the next check of a backend whose last check disagrees with its state."""
@@ -49,6 +49,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """A backend is up if this path returns 200."""
     live_path: str = "/livez"
     """A backend is degraded if only this path returns 200."""
+    check_tls: Credentials | None = None
+    """The authority of backends with TLS. Only checks need it: the TLS of clients passes through."""
     fall: _Count = 2
     """Number of consecutive worse check results that lower the state of a backend."""
     rise: _Count = 1
@@ -90,7 +92,8 @@ class _Balancer:
 
     async def keep_checking(self, backend: Backend) -> NoReturn:
         """Check one backend until cancelled."""
-        client = http.Client(self._host.net, backend.address, headers={"user-agent": "ha-balancer"}, max_idle=0)
+        net = with_tls(self._host.net, self._config.check_tls)
+        client = http.Client(net, backend.address, headers={"user-agent": "ha-balancer"}, max_idle=0)
         interval_s = self._config.check_interval_s
         recheck_s = min(interval_s / 4, _RECHECK_S)
         while True:

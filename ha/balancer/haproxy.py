@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import csv
 from collections.abc import Mapping
+from shlex import quote
 from typing import NamedTuple
 
 import msgspec
@@ -57,7 +58,8 @@ def configuration(config: BalancerConfig, address: str, subnet: str) -> str:
     """The configuration file, for HAProxy 2.2 or newer on a node with this address and subnet."""
     interval_ms, timeout_ms = _ms(config.check_interval_s), _ms(config.check_timeout_s)
     recheck_ms = min(_RECHECK_MS, max(1, interval_ms // 4))
-    servers = "\n".join(f"    server {name} {backend} check" for name, backend in config.backends.items())
+    tls = "" if config.check_tls is None else f" check-ssl verify required ca-file {quote(config.check_tls.authority)}"
+    servers = "\n".join(f"    server {name} {backend} check{tls}" for name, backend in config.backends.items())
     return f"""\
 global
     nbthread 1

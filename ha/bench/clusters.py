@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import trio
 
+from ha.cluster.certificates import issue_certificates
 from ha.cluster.cluster import Cluster
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
@@ -53,9 +54,14 @@ async def running_cluster(
     nodes = list(topology.node_roles)
     async with AsyncExitStack() as stack:
         world = await stack.enter_async_context(worlds.real(nodes=nodes, directory=directory, seed=_SEED))
-        layout = plan(topology, {node: world.address(node) for node in nodes}, cluster_token=directory.name)
+        layout = plan(
+            topology,
+            {node: world.address(node) for node in nodes},
+            cluster_token=directory.name,
+            certificates=issue_certificates(world, topology),
+        )
         cluster = Cluster(world, layout)
-        host = await stack.enter_async_context(world.client("bench"))
+        host = await stack.enter_async_context(world.client("bench", layout.certificates.admin))
         async with trio.open_nursery() as nursery:
             await nursery.start(cluster.supervise)
             if emit is not None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -63,7 +64,8 @@ def up(arguments: argparse.Namespace) -> int:
     if state.kubeconfig is not None:
         print(f"  export KUBECONFIG={state.kubeconfig}")
         print("  kubectl get nodes")
-    print(f"  export ETCDCTL_ENDPOINTS={','.join(state.members.values())}")
+    for variable, value in state.etcdctl_environment().items():
+        print(f"  export {variable}={shlex.quote(value)}")
     print("  etcdctl endpoint status -w table")
     print(f"  {command(['status', name])}\n  {command(['down', name])}")
     return errors.OK
@@ -85,6 +87,7 @@ def _start(cluster: LocalCluster, arguments: argparse.Namespace) -> ClusterState
         engine=arguments.engine,
         load_balancer=arguments.load_balancer,
         timings=arguments.timings,
+        insecure=arguments.insecure,
     )
     with log:
         try:

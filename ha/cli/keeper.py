@@ -42,6 +42,7 @@ def _main(arguments: KeeperArguments) -> int:
             engine=arguments.engine,
             load_balancer=arguments.load_balancer,
             timings=arguments.timings,
+            insecure=arguments.insecure,
         )
         return _keep(locate_programs(shape, arguments.file), cluster)
 

@@ -48,6 +48,7 @@ class KeeperArguments(msgspec.Struct, frozen=True, kw_only=True):
     engine: Engine | None
     load_balancer: LoadBalancerEngine | None
     timings: TimingsPreset | None
+    insecure: bool
 
     def encode(self) -> str:
         return msgspec.json.encode(self).decode()

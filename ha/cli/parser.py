@@ -96,6 +96,7 @@ def _run(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument("--repeat", type=_positive, default=1, metavar="N", help="run N times with successive seeds")
     parser.add_argument("--watch", action="store_true", help="show the run in the browser; it starts with the page")
     _cluster_options(parser)
+    _insecure(parser)
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     parser.add_argument(
         "--check-determinism",
@@ -151,6 +152,7 @@ def _up(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument("file", help="a topology or scenario: a file or a catalogue name (see ha list)")
     parser.add_argument("--name", help="the name of the cluster (default: that of the topology)")
     _cluster_options(parser, default_timings="the topology's, but upstream if those are fast")
+    _insecure(parser)
     _json(parser)
 
 
@@ -329,6 +331,10 @@ def _cluster_options(parser: argparse.ArgumentParser, *, default_timings: str = 
         choices=get_args(TimingsPreset),
         help=f"upstream: the defaults of Kubernetes and etcd; fast: a tenth of them (default: {default_timings})",
     )
+
+
+def _insecure(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--insecure", action="store_true", help="no TLS, and clients need no credentials")
 
 
 def _json(parser: argparse.ArgumentParser) -> None:

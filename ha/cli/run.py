@@ -54,6 +54,7 @@ def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scen
         engine=arguments.engine,
         load_balancer=arguments.load_balancer,
         timings=arguments.timings,
+        insecure=arguments.insecure,
     )
     check_overridden(spec, loaded)
     if arguments.check_determinism and spec.world != "sim":

@@ -110,4 +110,4 @@ def _repeating_arguments(arguments: argparse.Namespace, seed: int) -> list[str]:
         "--seed": seed,
     }
     given = [word for option, value in options.items() if value is not None for word in (option, str(value))]
-    return [arguments.file, *given]
+    return [arguments.file, *given, *(["--insecure"] if arguments.insecure else [])]

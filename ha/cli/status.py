@@ -66,6 +66,8 @@ class ClusterReport(msgspec.Struct, frozen=True, kw_only=True):
     """The address of the live view."""
     kubeconfig: str | None
     etcd_endpoints: list[str]
+    etcdctl_environment: dict[str, str]
+    insecure: bool
     healthy: bool
     nodes: list[NodeReport]
 
@@ -105,6 +107,8 @@ async def query(state: ClusterState) -> ClusterReport:
         page=state.page,
         kubeconfig=state.kubeconfig,
         etcd_endpoints=list(state.members.values()),
+        etcdctl_environment=state.etcdctl_environment(),
+        insecure=state.shape.insecure,
         healthy=healthy,
         nodes=nodes,
     )
@@ -121,7 +125,7 @@ class _Responses:
         self.conditions: dict[str, str] | None = None
         self.balances = False
         self._state = state
-        self._net = LoopbackNetwork("127.0.0.1")
+        self._net = LoopbackNetwork("127.0.0.1", tls=state.tls)
 
     async def gather(self) -> None:
         state = self._state
@@ -229,10 +233,11 @@ def render(report: ClusterReport) -> RenderableType:
         lines.append(Text(f"  etcd leader {leader}"))
     else:
         state = "" if report.endpoint_ready else " (not ready)"
-        lines.append(Text(f"  endpoint http://{report.endpoint}{state} · etcd leader {leader}"))
+        scheme = "http" if report.insecure else "https"
+        lines.append(Text(f"  endpoint {scheme}://{report.endpoint}{state} · etcd leader {leader}"))
         lines.append(Text(f"  KUBECONFIG={report.kubeconfig}"))
     lines.append(Text(f"  live view {report.page}"))
-    lines.append(Text(f"  ETCDCTL_ENDPOINTS={','.join(report.etcd_endpoints)}"))
+    lines += [Text(f"  {variable}={value}") for variable, value in report.etcdctl_environment.items()]
     table = Table(box=None, padding=(0, 1, 0, 0), header_style="bold")
     for column in ("NODE", "ROLE", "ADDRESS", "READY", "API SERVER", "ETCD", "PROXY"):
         table.add_column(column, no_wrap=True)

@@ -59,7 +59,7 @@ class _Observed:
 
     def __init__(self, state: ClusterState) -> None:
         self._state = state
-        self._net = LoopbackNetwork("127.0.0.1")
+        self._net = LoopbackNetwork("127.0.0.1", tls=state.tls)
         self._latest: Snapshot | None = None
         self._received_s = 0.0
         self._changed = trio.Event()

@@ -20,7 +20,6 @@ from ha.controlplane import apiserver, cloud_controller_manager, controller_mana
 from ha.etcd import member, peer_relay, real_etcd
 from ha.node import proxy
 from ha.node.kubelet.pods import CONFIG_VARIABLE
-from ha.spec import Timings
 from ha.world import Address
 
 if TYPE_CHECKING:
@@ -67,15 +66,14 @@ def static_pods(plan: Plan, node: str, addresses: Mapping[str, str], cluster_tok
         relay = peer_relay.Config(port=ETCD_PEER, member=str(plan.relayed_members[node]))
         pods.append(_pod("etcd-relay", relay))
     if node in plan.api_servers:
-        election = _leader_election(plan, node)
         pods += [
             _pod("kube-apiserver", _api_server(plan, node)),
-            _pod("kube-controller-manager", _controller_manager(election, plan.topology.timings)),
-            _pod("kube-scheduler", scheduler.Config(**election)),
-            _pod("cloud-controller-manager", _cloud_controller_manager(election, plan, addresses)),
+            _pod("kube-controller-manager", _controller_manager(plan, node)),
+            _pod("kube-scheduler", scheduler.Config(**_candidate(plan, node, "kube-scheduler"))),
+            _pod("cloud-controller-manager", _cloud_controller_manager(plan, node, addresses)),
         ]
     if node in plan.api_servers or node in plan.topology.names("worker"):
-        pods.append(_pod("kube-proxy", _proxy(node, str(plan.endpoint), plan.topology.timings), tier="node"))
+        pods.append(_pod("kube-proxy", _proxy(plan, node), tier="node"))
     return pods
 
 
@@ -85,6 +83,7 @@ def _etcd(plan: Plan, node: str, addresses: Mapping[str, str], cluster_token: st
         "name": node,
         "members": {name: str(Address(addresses[name], ETCD_PEER)) for name in plan.members},
         "cluster_token": cluster_token,
+        "tls": plan.certificates.of(node, "etcd"),
         "heartbeat_s": timings.etcd_heartbeat,
         "election_s": timings.etcd_election,
     }
@@ -113,21 +112,26 @@ def _api_server(plan: Plan, node: str) -> apiserver.Config:
     else:  # each API server prefers another member, to spread the load
         first = list(plan.api_servers).index(node) % len(endpoints)
         endpoints = endpoints[first:] + endpoints[:first]
+    tls = plan.certificates.of(node, "kube-apiserver")
     return apiserver.Config(
         name=node,
         etcd=[str(address) for address in endpoints],
         port=API_SERVER,
+        secure=tls is not None,
+        tls=tls,
+        etcd_tls=plan.certificates.of(node, "kube-apiserver-etcd-client"),
         store_request_timeout_s=plan.topology.timings.store_request_timeout,
         pod_eviction_toleration_s=plan.topology.timings.pod_eviction_toleration,
     )
 
 
-def _leader_election(plan: Plan, node: str) -> dict[str, Any]:
+def _candidate(plan: Plan, node: str, component: str) -> dict[str, Any]:
     """The settings that all components with leader election have."""
     timings = plan.topology.timings
     return {
         "name": node,
         "api_server": str(plan.api_servers[node]),
+        "tls": plan.certificates.of(node, component),
         "lease_duration_s": timings.lease_duration,
         "lease_renew_deadline_s": timings.lease_renew_deadline,
         "lease_retry_period_s": timings.lease_retry_period,
@@ -135,9 +139,11 @@ def _leader_election(plan: Plan, node: str) -> dict[str, Any]:
     }
 
 
-def _controller_manager(election: Mapping[str, Any], timings: Timings) -> controller_manager.Config:
+def _controller_manager(plan: Plan, node: str) -> controller_manager.Config:
+    timings = plan.topology.timings
     return controller_manager.Config(
-        **election,
+        **_candidate(plan, node, "kube-controller-manager"),
+        root_ca=plan.certificates.root_ca,
         node_monitor_period_s=timings.node_monitor_period,
         node_monitor_grace_s=timings.node_monitor_grace,
         node_eviction_rate_per_s=1 / timings.node_eviction_period,
@@ -146,20 +152,20 @@ def _controller_manager(election: Mapping[str, Any], timings: Timings) -> contro
     )
 
 
-def _cloud_controller_manager(
-    election: Mapping[str, Any], plan: Plan, addresses: Mapping[str, str]
-) -> cloud_controller_manager.Config:
+def _cloud_controller_manager(plan: Plan, node: str, addresses: Mapping[str, str]) -> cloud_controller_manager.Config:
     machines = {  # all in one zone, because they fail together
         name: cloud_controller_manager.Machine(address=address, zone="local-a") for name, address in addresses.items()
     }
     cloud = cloud_controller_manager.Cloud(cluster=plan.topology.name, region="local", machines=machines)
-    return cloud_controller_manager.Config(**election, cloud=cloud)
+    return cloud_controller_manager.Config(**_candidate(plan, node, "cloud-controller-manager"), cloud=cloud)
 
 
-def _proxy(node: str, endpoint: str, timings: Timings) -> proxy.Config:
+def _proxy(plan: Plan, node: str) -> proxy.Config:
+    timings = plan.topology.timings
     return proxy.Config(
         node_name=node,
-        api_server=endpoint,
+        api_server=str(plan.endpoint),
+        tls=plan.certificates.of(node, "kube-proxy"),
         health_port=KUBE_PROXY,
         min_sync_period_s=timings.proxy_min_sync,
         client_timeout_s=timings.client_timeout,

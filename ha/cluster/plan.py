@@ -13,6 +13,7 @@ import msgspec
 from ha import balancer
 from ha.balancer import haproxy
 from ha.cluster import manifests
+from ha.cluster.certificates import Certificates
 from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS
 from ha.history.result import NodeRecord
 from ha.node import kubelet
@@ -54,6 +55,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     relayed_members: dict[str, Address]
     """Where real etcd members accept their peers, behind their relays, by node. Empty: there are no relays."""
     balancer_stats: Address | None
+    certificates: Certificates
 
     def role(self, role: Role) -> list[str]:
         """The names of the nodes with a role, in order."""
@@ -82,10 +84,11 @@ def plan(
     addresses: Mapping[str, str],
     *,
     cluster_token: str,
+    certificates: Certificates | None = None,
     member_link_faults: bool = False,
     disk_faults: bool = False,
 ) -> Plan:
-    """Plan a cluster. `addresses` are by node name.
+    """Plan a cluster. `addresses` are by node name. Without `certificates` the cluster is insecure.
 
     `member_link_faults`: faults may hit links between etcd members. Then real members get relays.
     `disk_faults`: faults may hit the disks of etcd members. Then the syncs of real members are intercepted.
@@ -99,6 +102,7 @@ def plan(
     draft = Plan(  # without nodes, because their configurations contain these addresses
         topology=topology,
         nodes={},
+        certificates=certificates or Certificates(),
         endpoint=None if front is None else Address(addresses[front], API_SERVER),
         api_servers={name: Address(addresses[name], API_SERVER) for name in control_planes},
         members={name: Address(addresses[name], ETCD_CLIENT) for name in etcd_hosts},
@@ -121,6 +125,7 @@ def _balancer_node(draft: Plan, name: str, address: str) -> NodePlan:
         port=API_SERVER,
         stats_port=LOAD_BALANCER_STATS,
         backends={node: str(backend) for node, backend in draft.api_servers.items()},
+        check_tls=draft.certificates.of(name, "load-balancer"),
         check_interval_s=timings.load_balancer_check,
         check_timeout_s=max(timings.load_balancer_check, _CHECK_TIMEOUT_MIN_S),
         connect_timeout_s=max(timings.load_balancer_check, _CHECK_TIMEOUT_MIN_S),
@@ -153,6 +158,7 @@ def _kubelet_node(draft: Plan, name: str, role: Role, addresses: Mapping[str, st
     config = kubelet.Config(
         node_name=name,
         api_server=None if role == "etcd" else str(draft.endpoint),
+        tls=draft.certificates.of(name, "kubelet"),
         static_pods=pods,
         images=manifests.POD_IMAGES,
         static_pod_images=manifests.STATIC_POD_IMAGES,

@@ -15,10 +15,11 @@ import trio
 
 from ha import http
 from ha.kube.client import KubeClient, add_client_metrics
+from ha.kube.component_access import restricted
 from ha.kube.election import LeaderElector
 from ha.kube.events import EventRecorder
 from ha.metrics import Metrics
-from ha.world import Address, Host
+from ha.world import Address, Credentials, Host, with_tls
 
 
 class CandidateConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -27,6 +28,8 @@ class CandidateConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, k
     name: str
     api_server: str
     port: int
+    tls: Credentials | None = None
+    """For its port and for the API server. None: no TLS."""
     lease_duration_s: float = 15.0
     lease_renew_deadline_s: float = 10.0
     lease_retry_period_s: float = 2.0
@@ -57,9 +60,9 @@ async def run_candidate(
     task_status: trio.TaskStatus[None],
 ) -> None:
     """Run until cancelled. Started when the health endpoint listens. Raises LostLeaseError."""
-    server = Address.parse(config.api_server)
+    net, server = with_tls(host.net, config.tls), Address.parse(config.api_server)
     lease_client = KubeClient(
-        host.net,
+        net,
         server,
         user_agent=f"{lease_name}/leader-election",
         timeout_s=min(config.client_timeout_s, config.lease_renew_deadline_s / 2),
@@ -74,7 +77,7 @@ async def run_candidate(
         retry_period_s=config.lease_retry_period_s,
     )
     client = KubeClient(
-        host.net, server, user_agent=lease_name, timeout_s=config.client_timeout_s, may_write=elector.holds_lease
+        net, server, user_agent=lease_name, timeout_s=config.client_timeout_s, may_write=elector.holds_lease
     )
     events = EventRecorder(client, event_source, host=host)
     candidate = make(client, events)
@@ -88,7 +91,7 @@ async def run_candidate(
         return metrics
 
     async with trio.open_nursery() as nursery:
-        await nursery.start(_serve_health, host, config.port, measure)
+        await nursery.start(_serve_health, host, config, measure)
         task_status.started()
         nursery.start_soon(events.run)
         nursery.start_soon(candidate.run)
@@ -97,7 +100,7 @@ async def run_candidate(
 
 async def _serve_health(
     host: Host,
-    port: int,
+    config: CandidateConfig,
     measure: Callable[[], Metrics],
     *,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
@@ -110,5 +113,5 @@ async def _serve_health(
             return measure().response()
         return http.Response(404, b"404 page not found\n", "text/plain; charset=utf-8")
 
-    listener = await host.net.listen(port)
-    await http.serve(listener, handle, log=host.log, task_status=task_status)
+    listener = await host.net.listen(config.port, tls=config.tls, allow_anonymous=True)
+    await http.serve(listener, restricted(handle, config.tls), log=host.log, task_status=task_status)

@@ -78,7 +78,7 @@ from ha.etcd.responses import (
     decode_response,
 )
 from ha.http import HttpError, RequestTimeout, Response
-from ha.world import Address, Network
+from ha.world import Address, Dialler
 
 T = TypeVar("T")
 _Attempt: TypeAlias = Callable[[Endpoint, float], Awaitable[T]]
@@ -91,7 +91,7 @@ _encode = msgspec.json.Encoder().encode
 class EtcdClient:
     """A client that tasks can share. `endpoints` are client addresses; the first one is tried first."""
 
-    def __init__(self, net: Network, endpoints: Sequence[Address], *, timeout_s: float) -> None:
+    def __init__(self, net: Dialler, endpoints: Sequence[Address], *, timeout_s: float) -> None:
         self._endpoints = Endpoints(net, endpoints, timeout_s=timeout_s)
         self._timeout_s = timeout_s
 

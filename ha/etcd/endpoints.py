@@ -12,7 +12,7 @@ from typing import NoReturn
 import trio
 
 from ha.http import Client, HttpError, Response
-from ha.world import Address, Dialler, Network, Stream
+from ha.world import Address, Dialler, Stream
 
 
 class UnresponsiveError(Exception):
@@ -22,7 +22,7 @@ class UnresponsiveError(Exception):
 class Endpoint:
     """One member: its connections, and when it last responded or failed (trio's clock)."""
 
-    def __init__(self, net: Network, address: Address, *, patience_s: float) -> None:
+    def __init__(self, net: Dialler, address: Address, *, patience_s: float) -> None:
         self.address = address
         self.http = Client(_DialWithTimeout(net, patience_s), address, max_idle=64)
         self.responded_s = -inf
@@ -80,7 +80,7 @@ class Endpoint:
 class Endpoints:
     """The members of a cluster. `attempt_s` is the share of `timeout_s` that one attempt with one member gets."""
 
-    def __init__(self, net: Network, addresses: Sequence[Address], *, timeout_s: float) -> None:
+    def __init__(self, net: Dialler, addresses: Sequence[Address], *, timeout_s: float) -> None:
         if not addresses:
             raise ValueError("no endpoints")
         self.attempt_s = timeout_s if len(addresses) == 1 else timeout_s / (len(addresses) + 1)

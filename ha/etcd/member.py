@@ -27,7 +27,7 @@ from ha.etcd.service import EtcdService, Reads
 from ha.etcd.watch import WatchHub
 from ha.etcd.wire import Encoder
 from ha.raft import ENGINES, MAX_COMMAND_BYTES, Engine, JournalCorruptError
-from ha.world import Address, Host
+from ha.world import Address, Credentials, Host, url, with_tls
 
 _MESSAGE_BYTES = MAX_COMMAND_BYTES + (512 << 10)
 """Largest gRPC message, as in etcd. A slightly too large command gets the error of the log."""
@@ -42,6 +42,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     client_urls: dict[str, str]
     """Name → client address. The member listens on the port in its entry."""
     cluster_token: str = "etcd-cluster"  # noqa: S105  (an identifier, not a secret)
+    tls: Credentials | None = None
+    """For clients and peers, which all need a certificate. None: no TLS."""
     heartbeat_s: float = 0.1
     election_s: float = 1.0
     engine: str = "pysyncobj"
@@ -80,7 +82,7 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
             host.log(REFUSED, error=str(error))
             raise
         await nursery.start(service.run)
-        listener = await host.net.listen(Address.parse(config.client_urls[config.name]).port)
+        listener = await host.net.listen(Address.parse(config.client_urls[config.name]).port, tls=config.tls)
         rpc = grpc.server(Rpc(service, gateway).methods, message_bytes=_MESSAGE_BYTES, log=host.log)
         serve_http = partial(http.serve, http2=rpc, log=host.log, wall_clock=host.wall_clock)
         await nursery.start(serve_http, listener, gateway.handle)
@@ -98,6 +100,7 @@ def _engine(host: Host, config: Config, machine: EtcdMachine, timing: Timing) ->
         heartbeat_s=config.heartbeat_s,
         election_s=config.election_s,
         cluster_token=config.cluster_token,
+        tls=config.tls,
         peer_port=peers[config.name].port,
         snapshot_every=config.snapshot_every,
         request_timeout_s=timing.request_timeout_s,
@@ -105,13 +108,13 @@ def _engine(host: Host, config: Config, machine: EtcdMachine, timing: Timing) ->
 
 
 def _gateway(host: Host, config: Config, service: EtcdService, hub: WatchHub, timing: Timing) -> Gateway:
-    ids = {name: member_id(address, config.cluster_token) for name, address in config.members.items()}
+    ids = {name: member_id(url(address, config.tls), config.cluster_token) for name, address in config.members.items()}
     members = {
-        name: Member(ids[name], name, [f"http://{address}"], [f"http://{config.client_urls[name]}"])
+        name: Member(ids[name], name, [url(address, config.tls)], [url(config.client_urls[name], config.tls)])
         for name, address in sorted(config.members.items())
     }
     others = {
-        name: http.Client(host.net, Address.parse(address))
+        name: http.Client(with_tls(host.net, config.tls), Address.parse(address))
         for name, address in config.client_urls.items()
         if name != config.name
     }
@@ -119,12 +122,12 @@ def _gateway(host: Host, config: Config, service: EtcdService, hub: WatchHub, ti
     return Gateway(host, service, hub, encoder, members, others, timing)
 
 
-def member_id(peer_address: str, cluster_token: str) -> int:
-    """Return the 64-bit id of the member at ``ip:port``, computed as etcd does for a static initial cluster.
+def member_id(peer_url: str, cluster_token: str) -> int:
+    """Return the 64-bit id of a member, computed as etcd does for a static initial cluster.
 
     It depends only on the peer URL and the cluster token. So every member knows all ids, also after a restart.
     """
-    return _first_8_bytes(f"http://{peer_address}{cluster_token}".encode())
+    return _first_8_bytes(f"{peer_url}{cluster_token}".encode())
 
 
 def cluster_id(member_ids: Iterable[int]) -> int:

@@ -1,7 +1,7 @@
 """The process of one member of the real etcd: replaces itself with the etcd executable.
 
 It keeps its pid and its log, so the kubelet, the zygote and fault injection treat it like any process. The flags are
-those of kubeadm, without TLS, plus the settings that our own member has as well. etcd keeps its data in ``data/`` on
+those of kubeadm, plus the settings that our own member has as well. etcd keeps its data in ``data/`` on
 its disk. After a restart it continues from there and ignores the initial cluster.
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 import trio
 
-from ha.world import Host
+from ha.world import Credentials, Host, url
 
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -26,6 +26,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     client_url: str
     """Address of the client API: gRPC and the JSON gateway."""
     cluster_token: str
+    tls: Credentials | None = None
+    """For clients and peers, which all need a certificate. None: no TLS."""
     heartbeat_s: float
     election_s: float
     snapshot_count: int
@@ -45,15 +47,16 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
 
 def arguments(config: Config) -> list[str]:
     """Return the command line. All flags exist in etcd 3.4.23 to 3.6."""
-    peer, client = f"http://{config.members[config.name]}", f"http://{config.client_url}"
+    tls = config.tls
+    peer, client = url(config.members[config.name], tls), url(config.client_url, tls)
     flags = {
         "name": config.name,
         "data-dir": "data",
         "listen-client-urls": client,
         "advertise-client-urls": client,
-        "listen-peer-urls": f"http://{config.listen_peer}" if config.listen_peer else peer,
+        "listen-peer-urls": url(config.listen_peer, tls) if config.listen_peer else peer,
         "initial-advertise-peer-urls": peer,
-        "initial-cluster": ",".join(f"{name}=http://{address}" for name, address in config.members.items()),
+        "initial-cluster": ",".join(f"{name}={url(address, tls)}" for name, address in config.members.items()),
         "initial-cluster-state": "new",
         "initial-cluster-token": config.cluster_token,
         "heartbeat-interval": round(config.heartbeat_s * 1000),
@@ -63,4 +66,9 @@ def arguments(config: Config) -> list[str]:
         "logger": "zap",
         "log-outputs": "stderr",
     }
+    if tls is not None:
+        files = {"cert-file": tls.certificate, "key-file": tls.key, "trusted-ca-file": tls.authority}
+        for flag, value in {**files, "client-cert-auth": "true"}.items():
+            flags[flag] = flags[f"peer-{flag}"] = value
+        flags["experimental-peer-skip-client-san-verification"] = "true"  # peers do not dial from their own address
     return [config.binary, *(f"--{flag}={value}" for flag, value in flags.items())]

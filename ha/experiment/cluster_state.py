@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
+from ha.cluster.ports import ETCD_CLIENT
 from ha.history.result import NodeRecord
 from ha.spec import Topology
+from ha.world import Credentials, url
 
 
 class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,3 +35,13 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
     page: str
     """The address of the live view, with the token that its faults need."""
     shape: Topology
+    tls: dict[int, Credentials] = {}
+    """The credentials of the administrator, for each port with TLS."""
+
+    def etcdctl_environment(self) -> dict[str, str]:
+        """Return the variables with which etcdctl reaches the members."""
+        tls = self.tls.get(ETCD_CLIENT)
+        variables = {"ETCDCTL_ENDPOINTS": ",".join(url(address, tls) for address in self.members.values())}
+        if tls is not None:
+            variables |= {"ETCDCTL_CACERT": tls.authority, "ETCDCTL_CERT": tls.certificate, "ETCDCTL_KEY": tls.key}
+        return variables

@@ -10,6 +10,7 @@ from typing import Protocol
 import msgspec
 import trio
 
+from ha.cluster.certificates import issue_certificates
 from ha.cluster.cluster import Cluster
 from ha.cluster.kubeconfig import kubeconfig
 from ha.cluster.plan import Plan, plan
@@ -18,7 +19,7 @@ from ha.experiment.cluster_state import ClusterState
 from ha.experiment.manual_faults import PORT, ManualFaults
 from ha.experiment.run import OpenWorld
 from ha.spec import Topology
-from ha.world import Address, Host
+from ha.world import Address, Host, World
 
 _READY_LIMIT_S = 60.0
 
@@ -63,14 +64,12 @@ async def keep(
     nodes = list(topology.node_roles)
     state_file = directory / "cluster.json"
     async with open_world(nodes=nodes, directory=directory, seed=seed) as world:
-        addresses = {node: world.address(node) for node in nodes}
-        # `ha chaos` may inject any fault.
-        layout = plan(topology, addresses, cluster_token=f"ha-{name}", member_link_faults=True, disk_faults=True)
+        layout = _plan(world, topology, name)
         cluster = Cluster(world, layout)
         async with trio.open_nursery() as nursery:
             await nursery.start(cluster.supervise)
             await cluster.boot_all()
-            async with world.client("up") as host:
+            async with world.client("up", layout.certificates.admin) as host:
                 await cluster.wait_ready(host, timeout_s=_READY_LIMIT_S, on_wait=on_wait)
                 config = directory / "kubeconfig"
                 if layout.endpoint is not None:
@@ -99,6 +98,7 @@ async def keep(
                     balancer_stats=str(layout.balancer_stats) if layout.balancer_stats else None,
                     chaos=str(Address(host.address, PORT)),
                     page=page,
+                    tls=layout.certificates.admin,
                     shape=topology,
                 )
                 try:
@@ -106,6 +106,18 @@ async def keep(
                     await faults.serve(listener)
                 finally:
                     state_file.unlink(missing_ok=True)
+
+
+def _plan(world: World, topology: Topology, name: str) -> Plan:
+    """Plan a cluster into which ``ha chaos`` may inject any fault."""
+    return plan(
+        topology,
+        {node: world.address(node) for node in topology.node_roles},
+        cluster_token=f"ha-{name}",
+        certificates=issue_certificates(world, topology),
+        member_link_faults=True,
+        disk_faults=True,
+    )
 
 
 def _publish(path: Path, state: ClusterState) -> None:

@@ -17,6 +17,7 @@ import trio
 
 from ha.chaos import Injector
 from ha.check.load import TimerSample
+from ha.cluster.certificates import issue_certificates
 from ha.cluster.cluster import Cluster, NotReadyError
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
@@ -112,6 +113,7 @@ async def _execute(
             scenario.topology,
             {node: world.address(node) for node in nodes},
             cluster_token=f"ha-{seed}",
+            certificates=issue_certificates(world, scenario.topology),
             member_link_faults=rules.hits_member_links(scenario.topology, scenario.experiment),
             disk_faults=any(FAULT_KINDS[fault.fault].disk for fault in scenario.experiment.faults),
         )
@@ -147,9 +149,10 @@ class _Run:
         self._cluster = Cluster(world, layout)
 
     async def run(self) -> Observed:
-        async with self._world.client("run") as host, self._supervised(host):
+        admin = self._plan.certificates.admin
+        async with self._world.client("run", admin) as host, self._supervised(host):
             ready_s, memory = await self._up(host)
-            async with self._world.client("load") as load_host:
+            async with self._world.client("load", admin) as load_host:
                 load = Load(
                     self._experiment.workloads,
                     host=load_host,

@@ -26,7 +26,7 @@ from ha.http import Client, ConnectionLost, Response, StreamedResponse
 from ha.kube.errors import ApiError
 from ha.kube.kinds import POD, Kind, Object
 from ha.metrics import Histogram, Metrics
-from ha.world import Address, Network
+from ha.world import Address, Dialler
 
 EventType: TypeAlias = Literal["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]
 
@@ -90,7 +90,7 @@ class KubeClient:
 
     def __init__(
         self,
-        net: Network,
+        net: Dialler,
         server: Address,
         *,
         user_agent: str,

@@ -14,7 +14,7 @@ _KUBERNETES = "https://kubernetes.io/docs"
 
 
 class Explanation(NamedTuple):
-    """`command` shows the state of the component in a terminal. It may contain {node} and {address}."""
+    """`command` shows the state of the component in a terminal. It may contain {node}, {scheme} and {address}."""
 
     text: str
     link: str
@@ -26,13 +26,13 @@ COMPONENTS = {
         "The database of the cluster: it stores every object of the API. Its members elect a leader, and a write "
         "counts as soon as a majority of them has it on disk.",
         "https://etcd.io/docs/latest/learning/api_guarantees/",
-        f"etcdctl --endpoints={{address}}:{ETCD_CLIENT} endpoint status -w table",
+        f"ETCDCTL_ENDPOINTS={{scheme}}://{{address}}:{ETCD_CLIENT} etcdctl endpoint status -w table",
     ),
     "kube-apiserver": Explanation(
         "The front door of the cluster: kubectl, kubelets and controllers all talk to it, and only it talks to etcd. "
         "Every API server is active, so the load balancer can use any of them.",
         f"{_KUBERNETES}/concepts/architecture/#kube-apiserver",
-        f"curl http://{{address}}:{API_SERVER}/readyz",
+        f"kubectl --server={{scheme}}://{{address}}:{API_SERVER} get --raw /readyz",
     ),
     "kube-scheduler": Explanation(
         "Chooses a node for every new Pod. Only the instance with the star is active; another one takes over when it "
@@ -74,7 +74,7 @@ COMPONENTS = {
         "Accepts the connections between the real etcd members, so that they can be cut or slowed down. Real clusters "
         "have no such part.",
         "https://etcd.io/docs/latest/",
-        f"etcdctl --endpoints={{address}}:{ETCD_CLIENT} endpoint health",
+        f"ETCDCTL_ENDPOINTS={{scheme}}://{{address}}:{ETCD_CLIENT} etcdctl endpoint health",
     ),
 }
 
@@ -105,10 +105,11 @@ PODS = Explanation(
 )
 
 
-def explain(node: NodeRecord, component: str | None) -> Explanation:
+def explain(node: NodeRecord, component: str | None, *, insecure: bool = False) -> Explanation:
     """What a node, a component or a workload does. The command is complete."""
     found = ROLES[node.role] if component is None else COMPONENTS.get(component, PODS)
-    return found._replace(command=found.command.format(node=node.name, address=node.address))
+    scheme = "http" if insecure else "https"
+    return found._replace(command=found.command.format(node=node.name, scheme=scheme, address=node.address))
 
 
 def _fault(name: FaultName, select: str, take: Literal["one", "majority", "all"] = "all") -> Fault:

@@ -215,7 +215,7 @@ def panel(
     controls: bool,
 ) -> Markup:
     """What a part does, how to break it, and how to see it in a terminal. `log`, `metrics`: None if it has none."""
-    command = explain(node, component).command
+    command = explain(node, component, insecure=shape.insecure).command
     return fragment(
         about(node, component),
         _controls(shape, seen, node, component) if controls else None,

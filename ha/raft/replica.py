@@ -40,7 +40,7 @@ from ha.raft.messages import Forward, Message, ReadRequest, ReadResponse, Snapsh
 from ha.raft.sessions import Proposals
 from ha.raft.transport import PeerEvent, PeerTiming, PeerTransport
 from ha.raft.waiting import Alarm, Pending, Timeouts
-from ha.world import Address, Host
+from ha.world import Address, Credentials, Host
 
 MAX_PENDING = 20_000
 MAX_INBOX = 4096
@@ -61,6 +61,7 @@ class Replica(Engine):
         heartbeat_s: float,
         election_s: float,
         cluster_token: str,
+        tls: Credentials | None = None,
         directory: str = "raft",
         peer_port: int = 2380,
         snapshot_every: int = 10_000,
@@ -92,7 +93,7 @@ class Replica(Engine):
             flush_s=heartbeat_s,
         )
         self._transport = PeerTransport(
-            host, name=name, peers=peers, port=peer_port, token=cluster_token, timing=timing, handler=self
+            host, name=name, peers=peers, port=peer_port, token=cluster_token, timing=timing, handler=self, tls=tls
         )
         self.peers = self._transport.statistics
 

@@ -47,7 +47,7 @@ from ha.raft.frames import (
 )
 from ha.raft.interface import PeerStatistics
 from ha.raft.messages import Message
-from ha.world import Address, Host, Stream
+from ha.world import Address, Credentials, Host, Stream
 from ha.world.blocking import call_if_blocked
 
 MAX_QUEUE_BYTES = 16 << 20
@@ -158,9 +158,10 @@ class PeerTransport:
         token: str,
         timing: PeerTiming,
         handler: Handler,
+        tls: Credentials | None = None,
     ) -> None:
         self._host, self._name, self._port, self._token = host, name, port, token
-        self._timing, self._handler = timing, handler
+        self._timing, self._handler, self._tls = timing, handler, tls
         self._senders = {peer: _Sender(peer, address) for peer, address in sorted(peers.items()) if peer != name}
         self.statistics = {peer: PeerStatistics() for peer in self._senders}
         self._accepted: dict[str, trio.CancelScope] = {}
@@ -219,7 +220,7 @@ class PeerTransport:
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Listen and stay connected until cancelled. Started once it listens. Raises OSError if it cannot."""
-        listener = await self._host.net.listen(self._port)
+        listener = await self._host.net.listen(self._port, tls=self._tls)
         async with trio.open_nursery() as nursery:
             for sender in self._senders.values():
                 nursery.start_soon(self._keep_connected, sender)
@@ -243,7 +244,7 @@ class PeerTransport:
         stream: Stream | None = None
         try:
             with trio.move_on_after(self._timing.dial_s) as limit:
-                stream = await self._host.net.dial(sender.address)
+                stream = await self._host.net.dial(sender.address, tls=self._tls)
                 await self._authenticate(stream, sender.peer)
             if limit.cancelled_caught:
                 return False

@@ -7,7 +7,7 @@ implementation under the same name.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Literal, TypeAlias
+from typing import Annotated, ClassVar, Literal, TypeAlias
 
 import msgspec
 from msgspec import Meta, field
@@ -52,6 +52,9 @@ class Benchmark(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only
     """The topologies that the file refers to, by the names that it uses."""
     experiments: Annotated[dict[str, Experiment], Meta(extra={"derived": True})] = {}
     """The experiments that the file refers to, by the names that it uses."""
+
+    uses_tls: ClassVar[bool] = False
+    """False: its clusters are insecure, so that the figures do not include the cost of TLS."""
 
     def references(self) -> Mapping[str, str]:
         """Return the topologies that the file names, by the path of their field."""
@@ -123,6 +126,8 @@ class BringUp(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Time from the start of a cluster until it is ready: every etcd member follows a leader, every API server and Node
     is ready, and a write is acknowledged. The reference is the same cluster on the real etcd.
     """
+
+    uses_tls = True
 
     topology_names: Annotated[
         list[str],
@@ -293,6 +298,8 @@ class Memory(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """Memory of a cluster when it is ready, and when it holds many objects. The reference is the same cluster on the
     real etcd. Memory is the proportional set size, which divides shared pages among their processes.
     """
+
+    uses_tls = True
 
     objects: Annotated[int, Meta(ge=1, le=100_000, description="The number of ConfigMaps.")] = 2000
     object_bytes: Annotated[int, Meta(ge=1, le=100_000, description="The data of each.")] = 1024

@@ -94,7 +94,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     def shapes(self) -> list[Topology]:
         """The topologies in order, with the engine and the timings of the comparison."""
         return [
-            override_topology(self.topologies[name], engine=self.engine, timings=self.timings)
+            override_topology(self.topologies[name], engine=self.engine, timings=self.timings, insecure=True)
             for name in self.topology_names
         ]
 

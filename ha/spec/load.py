@@ -113,6 +113,7 @@ def load_topology(
     engine: Engine | None = None,
     load_balancer: LoadBalancerEngine | None = None,
     timings: TimingsPreset | None = None,
+    insecure: bool = False,
     world: WorldName = "real",
 ) -> Topology:
     """Load a Topology, or that of a Scenario, from a file or by its name, and override what is given.
@@ -124,7 +125,7 @@ def load_topology(
     shape = part.spec
     if not isinstance(shape, Topology):
         raise SpecError([_wrong_kind(path, document.spec, "a Topology or a Scenario")])
-    shape = override_topology(shape, engine=engine, load_balancer=load_balancer, timings=timings)
+    shape = override_topology(shape, engine=engine, load_balancer=load_balancer, timings=timings, insecure=insecure)
     problems, report = part.problems()
     _check_topology(shape, world, report)
     problems.raise_any()
@@ -398,6 +399,7 @@ class _FileLoader:
         experiments = self._references_of(spec.experiment_references(), Experiment)
         if self._problems.found:
             return None
+        topologies = {name: override_topology(one, insecure=not spec.uses_tls) for name, one in topologies.items()}
         spec = msgspec.structs.replace(spec, topologies=topologies, experiments=experiments)
         spec.check(self._problems.lines, self._problems.report)
         return spec

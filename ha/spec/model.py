@@ -118,6 +118,10 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "upstream."
         ),
     ] = Timings()
+    security: Annotated[
+        Literal["tls", "none"],
+        Meta(description="none: no TLS, and clients need no credentials. `--insecure` selects it."),
+    ] = "tls"
     timings_name: Annotated[TimingsName, Meta(extra={"derived": True})] = "upstream"
     description: Annotated[str, Meta(description="A text for readers.")] = ""
 
@@ -138,6 +142,10 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     def node_roles(self) -> dict[str, Role]:
         """The role of each node, by its name."""
         return {name: role for role in ROLES for name in self.names(role)}
+
+    @property
+    def insecure(self) -> bool:
+        return self.security == "none"
 
     @property
     def store_alone(self) -> bool:

@@ -17,6 +17,7 @@ def override(
     engine: Engine | None = None,
     load_balancer: LoadBalancerEngine | None = None,
     timings: TimingsPreset | None = None,
+    insecure: bool = False,
 ) -> Scenario:
     """Return the scenario with the given values. Other timings also scale the times of its experiment."""
     experiment = spec.experiment
@@ -24,7 +25,9 @@ def override(
         experiment = scale_times(experiment, time_factor(nearest_preset(spec.topology.timings), timings))
     return msgspec.structs.replace(
         spec,
-        topology=override_topology(spec.topology, engine=engine, load_balancer=load_balancer, timings=timings),
+        topology=override_topology(
+            spec.topology, engine=engine, load_balancer=load_balancer, timings=timings, insecure=insecure
+        ),
         experiment=experiment,
         world=world or spec.world,
         seed=spec.seed if seed is None else seed,
@@ -37,6 +40,7 @@ def override_topology(
     engine: Engine | None = None,
     load_balancer: LoadBalancerEngine | None = None,
     timings: TimingsPreset | None = None,
+    insecure: bool = False,
 ) -> Topology:
     """Return the topology with the given values. `timings` also replaces the values that the file sets one by one."""
     if engine is not None:
@@ -46,6 +50,8 @@ def override_topology(
         shape = msgspec.structs.replace(shape, load_balancer=balancer)
     if timings is not None:
         shape = msgspec.structs.replace(shape, timings=PRESETS[timings], timings_name=timings)
+    if insecure:
+        shape = msgspec.structs.replace(shape, security="none")
     return shape
 
 

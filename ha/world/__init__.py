@@ -22,11 +22,10 @@ from contextlib import AbstractAsyncContextManager
 from ipaddress import IPv4Network
 from random import Random
 from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM, Signals
-from typing import Final, Literal, NamedTuple, NoReturn, Protocol, TypeAlias
+from typing import Final, Literal, NoReturn, Protocol, TypeAlias
 from uuid import UUID
 
 import msgspec
-import trio
 
 from ha.world.containers import Command, Container, Mount, NoCommandsError
 from ha.world.disturbances import (
@@ -44,11 +43,13 @@ from ha.world.disturbances import (
     SlowDisk,
     TornWrite,
 )
-from ha.world.tls import Identity
+from ha.world.network import Address, CopyResult, Dialler, Listener, Network, Stream, with_tls
+from ha.world.tls import Authority, Credentials, Identity, url
 
 __all__ = [
     "SIGNALS",
     "Address",
+    "Authority",
     "Bandwidth",
     "BitFlip",
     "ClockOffset",
@@ -56,6 +57,7 @@ __all__ = [
     "Command",
     "Container",
     "CopyResult",
+    "Credentials",
     "Cut",
     "Delay",
     "Dialler",
@@ -87,10 +89,10 @@ __all__ = [
     "TornWrite",
     "World",
     "external_source",
+    "url",
+    "with_tls",
 ]
 
-Stream: TypeAlias = trio.abc.HalfCloseableStream
-Listener: TypeAlias = trio.abc.Listener[Stream]
 Signal: TypeAlias = Literal["kill", "terminate", "pause", "resume"]
 SIGNALS: Final[Mapping[Signal, Signals]] = {
     "kill": SIGKILL,
@@ -99,8 +101,6 @@ SIGNALS: Final[Mapping[Signal, Signals]] = {
     "resume": SIGCONT,
 }
 
-CopyResult: TypeAlias = Literal["end", "source broken", "sink broken"]
-"""Why a copy ended: the source reached its end, or one of the streams broke or was closed."""
 
 Evidence: TypeAlias = Mapping[str, object]
 """Observed proof that a fault took effect. JSON-able, for people: ``{"exited": {"kubelet": 4711}}``."""
@@ -117,55 +117,6 @@ def external_source(subnet: str) -> str:
 
 class NotAttestedError(Exception):
     """A fault was injected, but nothing shows that it took effect. The run is then inconclusive."""
-
-
-class Address(NamedTuple):
-    """A TCP endpoint: an IP address as text and a port."""
-
-    ip: str
-    port: int
-
-    def __str__(self) -> str:
-        return f"{self.ip}:{self.port}"
-
-    @classmethod
-    def parse(cls, text: str) -> Address:
-        """Parse ``"127.0.0.1:2379"``. Raises ValueError for anything else."""
-        ip, _, port = text.rpartition(":")
-        if not ip or not port.isdecimal() or not 0 < int(port) < 65536:
-            raise ValueError(f"not an ip:port address: {text!r}")
-        return cls(ip, int(port))
-
-
-class Dialler(Protocol):
-    """The part of a network that clients need."""
-
-    async def dial(self, address: Address) -> Stream:
-        """Connect. Raises OSError, for a closed port ConnectionRefusedError. May wait forever: set a deadline."""
-        ...
-
-
-class Network(Dialler, Protocol):
-    """Byte streams between nodes. There is no DNS: components are configured with addresses."""
-
-    async def listen(self, port: int, *, address: str | None = None, identify: bool = False) -> Listener:
-        """Listen on the address of this process. Raises OSError when the port is taken.
-
-        `address`: instead, one of `Host.shared_subnet`. Each connection reaches one of the nodes that listen on it.
-
-        `identify`: external programs connect to this port. Find out which node each connection comes from, and close
-        those that no node dialled. This takes some milliseconds per connection.
-        """
-        ...
-
-    async def copy(self, source: Stream, sink: Stream, count: Callable[[int], None]) -> CopyResult:
-        """Send everything that `source` receives to `sink`, until the end of `source`, which is not sent on.
-
-        Both streams must come from this network, and no other task may receive from `source` or send to `sink`.
-        At most one chunk is buffered, so a slow reader slows down the writer. `count` receives the size of each chunk
-        in bytes. On cancellation the buffered chunk is lost.
-        """
-        ...
 
 
 class File(Protocol):
@@ -443,8 +394,20 @@ class World(Protocol):
         """The IP address of a node."""
         ...
 
-    def client(self, name: str) -> AbstractAsyncContextManager[Host]:
-        """A host outside the cluster, in this process, for a client of the cluster. It has no process table."""
+    @property
+    def shared_subnet(self) -> str:
+        """See `Host.shared_subnet`."""
+        ...
+
+    def authority(self, name: str) -> Authority:
+        """Create a certificate authority with a unique name, before any node boots. It ends with the world."""
+        ...
+
+    def client(self, name: str, tls: Mapping[int, Credentials] | None = None) -> AbstractAsyncContextManager[Host]:
+        """A host outside the cluster, in this process, for a client of the cluster. It has no process table.
+
+        `tls`: by port, the credentials with which it dials by default.
+        """
         ...
 
     async def boot(self, node: str, name: str, program: str, config: bytes) -> ProcessInfo:

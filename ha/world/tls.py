@@ -1,6 +1,13 @@
-"""Identities, as certificates prove them."""
+"""TLS as components see it: credentials for dialling and listening, and the identity of a client.
+
+The real world encrypts (`ha.world.real.tls`). The simulated world applies the same rules of trust without any
+cryptography (`ha.world.sim.tls`), because keys and nonces would make it slow and unrepeatable.
+"""
 
 from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol
 
 import msgspec
 
@@ -10,3 +17,39 @@ class Identity(msgspec.Struct, frozen=True):
 
     user: str
     groups: tuple[str, ...] = ()
+
+
+class Credentials(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The authority that one end of a connection trusts, and the certificate that it shows, if any.
+
+    In the real world the fields are paths of PEM files. They are no secrets, so a configuration may contain them.
+    """
+
+    authority: str
+    certificate: str = ""
+    key: str = ""
+
+    def anonymous(self) -> Credentials:
+        """Return the credentials of a client that trusts the same authority and shows no certificate."""
+        return Credentials(self.authority)
+
+
+class Authority(Protocol):
+    """A certificate authority (CA)."""
+
+    @property
+    def pem(self) -> str:
+        """Its own certificate. Empty in a simulation."""
+        ...
+
+    def issue(self, name: str, identity: Identity, addresses: Sequence[str] = ()) -> Credentials:
+        """Issue a client certificate. With `addresses`, IP addresses or DNS names, it is also valid for a server there.
+
+        `name` must be unique for this authority.
+        """
+        ...
+
+
+def url(address: object, tls: Credentials | None) -> str:
+    """Return the URL of the server at ``ip:port``."""
+    return f"http://{address}" if tls is None else f"https://{address}"

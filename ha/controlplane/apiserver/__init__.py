@@ -49,7 +49,7 @@ from ha.controlplane.apiserver.store import Store, StoreClient, compact_periodic
 from ha.controlplane.apiserver.strategies import make_strategies
 from ha.controlplane.apiserver.watching import Watches
 from ha.etcd.client import EtcdClient
-from ha.world import Address, Host
+from ha.world import Address, Credentials, Host, with_tls
 
 __all__ = ["Config", "run", "serve"]
 
@@ -65,6 +65,9 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     port: int = 6443
     secure: bool = False
     """Whether clients need credentials. False: a request without credentials is the administrator's."""
+    tls: Credentials | None = None
+    """For its port and for kubelets. None: no TLS."""
+    etcd_tls: Credentials | None = None
     store_request_timeout_s: float = 5.0
     store_probe_period_s: float = 0.5
     store_probe_window_s: float = 1.5
@@ -82,9 +85,10 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Run until cancelled. Started when the server listens; ``/readyz`` reports when it is ready."""
+    net = with_tls(host.net, config.etcd_tls)
     endpoints = [Address.parse(text) for text in config.etcd]
     async with (
-        aclosing(EtcdClient(host.net, endpoints, timeout_s=config.store_request_timeout_s)) as client,
+        aclosing(EtcdClient(net, endpoints, timeout_s=config.store_request_timeout_s)) as client,
         trio.open_nursery() as nursery,
     ):
         nursery.start_soon(client.run)
@@ -116,7 +120,7 @@ async def run(
     served = ServedKinds(strategies, cache, address=f"{host.address}:{config.port}")
     definitions = Definitions(registry, cache, served, host.log)
     server = Server(
-        Handlers(registry, reader, watches, health, host.net),
+        Handlers(registry, reader, watches, health, host.net, config.tls),
         health,
         store=store,
         cache=cache,
@@ -131,7 +135,7 @@ async def run(
         health.bootstrapped = True
         await system_objects.keep()
 
-    listener = await host.net.listen(config.port)
+    listener = await host.net.listen(config.port, tls=config.tls, allow_anonymous=True)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(cache.run)
         nursery.start_soon(health.run)

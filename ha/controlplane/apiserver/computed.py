@@ -23,14 +23,14 @@ from ha.kube import errors
 from ha.kube.errors import ApiError
 from ha.kube.kinds import API_SERVICE, COMPONENT_STATUS, LEASE, NAMESPACE, Kind, Object
 from ha.kube.meta import parse_time
-from ha.world import Network
+from ha.world import Dialler
 
 _COMPONENTS = {"controller-manager": "kube-controller-manager", "scheduler": "kube-scheduler"}
 """The Lease of each ComponentStatus."""
 
 
 class ComputedObjects:
-    def __init__(self, registry: Registry, reader: Reader, health: Health, net: Network) -> None:
+    def __init__(self, registry: Registry, reader: Reader, health: Health, net: Dialler) -> None:
         self._registry, self._reader, self._health = registry, reader, health
         self._resource_metrics = ResourceMetrics(registry, reader, net)
 

@@ -53,23 +53,31 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import BINDING, TOKEN_REQUEST, Kind, Object
 from ha.kube.meta import timestamp
 from ha.kube.patch import PatchSyntaxError
-from ha.world import Network
+from ha.world import Credentials, Network, with_tls
 
 _Handler: TypeAlias = Callable[[Request, Strategy, Route], Awaitable[Response | StreamingResponse]]
 _Writer: TypeAlias = Callable[[Request, Strategy, Route, Decoder], Awaitable[Response]]
 
 
 class Handlers:
-    def __init__(self, registry: Registry, reader: Reader, watches: Watches, health: Health, net: Network) -> None:
+    def __init__(
+        self,
+        registry: Registry,
+        reader: Reader,
+        watches: Watches,
+        health: Health,
+        net: Network,
+        kubelet_tls: Credentials | None,
+    ) -> None:
         self._registry = registry
         self._reader = reader
         self._watches = watches
         self._deletion = Deletion(registry)
         self._eviction = Eviction(registry, reader, self._deletion)
         self._reviews = Reviews(registry)
-        self._node_proxy = NodeProxy(registry, reader, net)
-        self._proxy = Proxy(registry, reader, net)
-        self._computed = ComputedObjects(registry, reader, health, net)
+        self._node_proxy = NodeProxy(registry, reader, net, kubelet_tls)
+        self._proxy = Proxy(registry, reader, net, kubelet_tls)
+        self._computed = ComputedObjects(registry, reader, health, with_tls(net, kubelet_tls))
         self._verbs: Mapping[str, _Handler] = {
             "GET": self._get,
             "LIST": self._list,

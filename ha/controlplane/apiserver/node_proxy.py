@@ -15,7 +15,7 @@ from ha.http.forwarding import forward
 from ha.kube import errors
 from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE, POD, Kind, Object
-from ha.world import Address, Network, Stream
+from ha.world import Address, Credentials, Network, Stream, with_tls
 
 PATHS = {"attach": "attach", "exec": "exec", "log": "containerLogs", "portforward": "portForward"}
 """Subresource to path on the kubelet."""
@@ -24,8 +24,9 @@ _KUBELET_PORT = 10250
 
 
 class NodeProxy:
-    def __init__(self, registry: Registry, reader: Reader, net: Network) -> None:
+    def __init__(self, registry: Registry, reader: Reader, net: Network, kubelet_tls: Credentials | None) -> None:
         self._registry, self._reader, self._net = registry, reader, net
+        self._kubelets = with_tls(net, kubelet_tls)
 
     async def connect(self, request: Request, route: Route) -> Tunnel:
         """Connect to the kubelet and forward the request. Raises ApiError."""
@@ -52,7 +53,7 @@ class NodeProxy:
         address, name = kubelet_address(node), node["metadata"]["name"]
         with trio.move_on_after(_DIAL_TIMEOUT_S):
             try:
-                return await self._net.dial(address)
+                return await self._kubelets.dial(address)
             except OSError as error:
                 raise _unreachable(name, error) from error
         raise _unreachable(name, "timeout")

@@ -16,7 +16,7 @@ from ha.http import Client, HttpError, Request, Response
 from ha.kube import errors
 from ha.kube.errors import ApiError
 from ha.kube.kinds import ENDPOINTS, NODE, POD, Object
-from ha.world import Address, Network
+from ha.world import Address, Credentials, Network, with_tls
 
 _TIMEOUT_S = 30.0
 _DROPPED = frozenset({"authorization", "connection", "content-length", "host", "transfer-encoding", "upgrade"})
@@ -25,8 +25,9 @@ _PATH_CHARACTERS = "/:@!$&'()*+,;=~"
 
 
 class Proxy:
-    def __init__(self, registry: Registry, reader: Reader, net: Network) -> None:
+    def __init__(self, registry: Registry, reader: Reader, net: Network, kubelet_tls: Credentials | None) -> None:
         self._registry, self._reader, self._net = registry, reader, net
+        self._kubelets = with_tls(net, kubelet_tls)
 
     async def forward(self, request: Request, route: Route) -> Response:
         """Return the response of the server behind an object. Raises ApiError."""
@@ -36,7 +37,8 @@ class Proxy:
             path += "/"
         query = request.target.partition("?")[2]
         headers = {name: value for name, value in request.headers.items() if name not in _DROPPED}
-        async with aclosing(Client(self._net, address, headers=headers, max_idle=0)) as client:
+        net = self._kubelets if route.kind == NODE else self._net
+        async with aclosing(Client(net, address, headers=headers, max_idle=0)) as client:
             try:
                 target = f"{path}?{query}" if query else path
                 response = await client.request(request.method, target, body=request.body, timeout_s=_TIMEOUT_S)

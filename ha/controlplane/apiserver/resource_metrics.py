@@ -25,7 +25,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE, NODE_METRICS, POD, Kind, Object
 from ha.kube.meta import object_key, timestamp
 from ha.metrics import parse
-from ha.world import Network
+from ha.world import Dialler
 
 _WINDOW_S = 1.0
 _TIMEOUT_S = 2.0
@@ -57,7 +57,7 @@ class _Usage(NamedTuple):
 
 
 class ResourceMetrics:
-    def __init__(self, registry: Registry, reader: Reader, net: Network) -> None:
+    def __init__(self, registry: Registry, reader: Reader, net: Dialler) -> None:
         self._registry, self._reader, self._net = registry, reader, net
 
     async def measure(self, route: Route, query: Mapping[str, str]) -> list[Object]:

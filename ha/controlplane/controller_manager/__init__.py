@@ -36,6 +36,8 @@ __all__ = ["Config", "make_manager", "serve"]
 
 class Config(CandidateConfig, frozen=True, forbid_unknown_fields=True, kw_only=True):
     port: int = 10257
+    root_ca: str = ""
+    """The certificate that every Namespace gets in ``kube-root-ca.crt``, in PEM."""
     node_monitor_period_s: float = 5.0
     node_monitor_grace_s: float = 50.0
     node_eviction_rate_per_s: float = 0.1
@@ -63,7 +65,7 @@ def make_manager(client: KubeClient, events: EventRecorder, config: Config, *, h
         "garbage-collector": GarbageCollector(context),
         "job": JobController(context, backoff_s=config.job_backoff_s),
         "namespace": NamespaceController(context),
-        "namespace-defaults": NamespaceDefaultsController(context),
+        "namespace-defaults": NamespaceDefaultsController(context, root_ca=config.root_ca),
         "node-lifecycle": NodeLifecycleController(
             context,
             monitor_period_s=config.node_monitor_period_s,

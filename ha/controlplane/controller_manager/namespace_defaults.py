@@ -1,22 +1,18 @@
 """Gives every Namespace the objects that clients expect in it.
 
-These are the ServiceAccount ``default`` and the ConfigMap ``kube-root-ca.crt``. The ConfigMap is empty while the API
-has no TLS. Upstream: pkg/controller/serviceaccount and pkg/controller/certificates/rootcacertpublisher.
+These are the ServiceAccount ``default`` and the ConfigMap ``kube-root-ca.crt``.
+Upstream: pkg/controller/serviceaccount and pkg/controller/certificates/rootcacertpublisher.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ha.controlplane.manager import Controller, Key
+from ha.controlplane.manager import Context, Controller, Key
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, NAMESPACE, SERVICE_ACCOUNT, Kind, Object
 from ha.kube.meta import is_deleting
 
-_DEFAULTS: tuple[tuple[Kind, Object], ...] = (
-    (SERVICE_ACCOUNT, {"metadata": {"name": "default"}}),
-    (CONFIG_MAP, {"metadata": {"name": "kube-root-ca.crt"}, "data": {"ca.crt": ""}}),
-)
 _RECHECK_S = 30.0
 """How soon a deleted object is restored."""
 
@@ -24,6 +20,13 @@ _RECHECK_S = 30.0
 class NamespaceDefaultsController(Controller):
     kinds = (NAMESPACE,)
     workers = 1
+
+    def __init__(self, context: Context, *, root_ca: str) -> None:
+        super().__init__(context)
+        self._defaults: list[tuple[Kind, Object]] = [
+            (SERVICE_ACCOUNT, {"metadata": {"name": "default"}}),
+            (CONFIG_MAP, {"metadata": {"name": "kube-root-ca.crt"}, "data": {"ca.crt": root_ca}}),
+        ]
 
     def keys(self, kind: Kind, old: Object | None, new: Object | None) -> Iterable[Key]:  # noqa: ARG002  (one kind)
         return [("", new["metadata"]["name"])] if old is None and new is not None else []
@@ -33,7 +36,7 @@ class NamespaceDefaultsController(Controller):
         namespace = self._informers[NAMESPACE].get(None, name)
         if namespace is None or is_deleting(namespace):
             return None
-        for kind, obj in _DEFAULTS:
+        for kind, obj in self._defaults:
             await self._ensure(kind, obj, name)
         return _RECHECK_S
 

@@ -6,6 +6,8 @@ from typing import Any, Literal
 
 import msgspec
 
+from ha.world import Credentials
+
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Times are seconds. Defaults are upstream's (KubeletConfiguration v1beta1)."""
@@ -31,6 +33,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """Reported capacity, a Kubernetes quantity. None: the capacity of the machine."""
     max_pods: int = 110
     port: int = 10250
+    tls: Credentials | None = None
+    """For its port and for the API server. None: no TLS."""
     node_lease_duration_s: float = 40.0
     node_lease_renew_s: float = 10.0
     node_status_update_s: float = 10.0

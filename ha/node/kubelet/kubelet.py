@@ -15,6 +15,7 @@ import trio
 
 from ha import http
 from ha.kube.client import KubeClient, add_client_metrics
+from ha.kube.component_access import restricted
 from ha.kube.errors import ApiError
 from ha.kube.events import EventRecorder
 from ha.kube.informer import Informer
@@ -35,7 +36,7 @@ from ha.node.kubelet.usage import NodeUsage
 from ha.node.kubelet.volumes import NodeVolumes
 from ha.node.kubelet.worker import PodWorker
 from ha.node.runtime import Container, PodSandbox, ProcessRuntime
-from ha.world import Address, Host
+from ha.world import Address, Host, with_tls
 
 _WATCH_S = 30.0
 
@@ -43,10 +44,10 @@ _WATCH_S = 30.0
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Run until cancelled. Containers outlive the kubelet. Reports started when the static pods are starting."""
     kubelet = Kubelet(host, config)
-    listener = await host.net.listen(config.port)
+    listener = await host.net.listen(config.port, tls=config.tls, allow_anonymous=True)
     async with trio.open_nursery() as nursery:
         await nursery.start(kubelet.run)
-        nursery.start_soon(lambda: http.serve(listener, kubelet.handle, log=host.log))
+        nursery.start_soon(lambda: http.serve(listener, restricted(kubelet.handle, config.tls), log=host.log))
         task_status.started()
 
 
@@ -54,10 +55,10 @@ class _ApiParts:
     """The parts of the kubelet that need an API server."""
 
     def __init__(self, kubelet: Kubelet, host: Host, config: Config, server: Address) -> None:
-        timeout_s = config.client_timeout_s
-        self.client = client = KubeClient(host.net, server, user_agent="kubelet", timeout_s=timeout_s)
+        net, timeout_s = with_tls(host.net, config.tls), config.client_timeout_s
+        self.client = client = KubeClient(net, server, user_agent="kubelet", timeout_s=timeout_s)
         self._lease_client = KubeClient(
-            host.net, server, user_agent="kubelet/heartbeat", timeout_s=min(timeout_s, config.node_lease_renew_s)
+            net, server, user_agent="kubelet/heartbeat", timeout_s=min(timeout_s, config.node_lease_renew_s)
         )
         self.pods = Informer(
             client,

@@ -20,7 +20,7 @@ from ha.kube.taints import has_taint
 from ha.metrics import Histogram, Metrics, exponential_buckets
 from ha.node.proxy.forwarder import Forwarder
 from ha.node.proxy.table import Table, build_table
-from ha.world import Address, Host
+from ha.world import Address, Credentials, Host, with_tls
 
 _TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
 _TEXT = "text/plain; charset=utf-8"
@@ -35,6 +35,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     node_name: str
     api_server: str
     """``ip:port``"""
+    tls: Credentials | None = None
+    """For the API server. Its own ports have no TLS, as upstream."""
     health_port: int = 10256
     metrics_port: int = 10249
     min_sync_period_s: float = 1.0
@@ -59,8 +61,8 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
 
 class Proxy:
     def __init__(self, host: Host, config: Config) -> None:
-        server = Address.parse(config.api_server)
-        self._client = client = KubeClient(host.net, server, user_agent="kube-proxy", timeout_s=config.client_timeout_s)
+        net, server = with_tls(host.net, config.tls), Address.parse(config.api_server)
+        self._client = client = KubeClient(net, server, user_agent="kube-proxy", timeout_s=config.client_timeout_s)
         self._host = host
         self._config = config
         self._forwarder = Forwarder(host)

@@ -47,7 +47,7 @@ from ha.raft.stock.files import BusError, Files
 from ha.raft.stock.patches import Clock, HostContext
 from ha.raft.stock.transport import StockTransport
 from ha.raft.waiting import Pending
-from ha.world import Address, Host
+from ha.world import Address, Credentials, Host
 
 DEFAULT_HEARTBEAT_S = 0.1
 _ERRORS: dict[int, tuple[type[RaftError], str]] = {
@@ -113,13 +113,14 @@ class StockReplica(Engine):
         heartbeat_s: float,
         election_s: float,
         cluster_token: str,  # noqa: ARG002  (PySyncObj does not authenticate)
+        tls: Credentials | None = None,
         directory: str = "raft",
         peer_port: int = 2380,  # noqa: ARG002  (`peers` contains it)
         snapshot_every: int = 10_000,
         request_timeout_s: float = inf,
     ) -> None:
         super().__init__(host, name, peers, heartbeat_s, election_s)
-        self._peers = peers
+        self._peers, self._tls = peers, tls
         self._timeout_s = request_timeout_s
         self._files = Files(host.disk)
         self._conf = _configure(self._files, directory, heartbeat_s, election_s, snapshot_every)
@@ -181,7 +182,13 @@ class StockReplica(Engine):
         clock = Clock()
         context = HostContext(self._host, clock)
         transport = self._transport = StockTransport(
-            self._host, name=self._name, peers=self._peers, conf=self._conf, clock=clock, wake=self._wake_up
+            self._host,
+            tls=self._tls,
+            name=self._name,
+            peers=self._peers,
+            conf=self._conf,
+            clock=clock,
+            wake=self._wake_up,
         )
         others = list(transport.nodes.values())
         with context:

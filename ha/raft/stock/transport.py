@@ -29,7 +29,7 @@ from pysyncobj.transport import Transport
 
 from ha.raft.adapter import Peer
 from ha.raft.frames import FrameBuffer, add_length
-from ha.world import Address, Host, Stream
+from ha.world import Address, Credentials, Host, Stream
 
 _NO_LIMIT = 1 << 32
 _CONNECTION_ENDED = (OSError, trio.BrokenResourceError, trio.ClosedResourceError)
@@ -76,9 +76,11 @@ class StockTransport(Transport):  # type: ignore[misc]  # PySyncObj is untyped
         conf: SyncObjConf,
         clock: Callable[[], float],
         wake: Callable[[], None],
+        tls: Credentials | None = None,
     ) -> None:
         super().__init__(None, None, None)
         self._host, self._name, self._conf, self._clock, self._wake = host, name, conf, clock, wake
+        self._tls = tls
         self._addresses = dict(sorted(peers.items()))
         self.nodes = {peer: Peer(peer) for peer in self._addresses if peer != name}
         self._connections: dict[Peer, _Connection] = {}
@@ -174,7 +176,7 @@ class StockTransport(Transport):  # type: ignore[misc]  # PySyncObj is untyped
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Listen and stay connected until cancelled. Started once it listens. Raises OSError if it cannot."""
-        listener = await self._host.net.listen(self._addresses[self._name].port)
+        listener = await self._host.net.listen(self._addresses[self._name].port, tls=self._tls)
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             nursery.start_soon(partial(trio.serve_listeners, self._accept, [listener]))
@@ -185,7 +187,7 @@ class StockTransport(Transport):  # type: ignore[misc]  # PySyncObj is untyped
 
     async def _dial(self, node: Peer) -> None:
         try:
-            stream = await self._host.net.dial(self._addresses[node.id])
+            stream = await self._host.net.dial(self._addresses[node.id], tls=self._tls)
         except OSError:
             self._dialling.discard(node)
             return

@@ -10,7 +10,7 @@ connect(2) choose the port, so that ports only run out per destination. Connecti
 `ha.world.real.routes`, where disturbances apply. So do connections that external programs of other nodes dialled.
 
 Every local user can dial a loopback address. A listener closes the connections of other users
-(`ha.world.real.socket_owners`), so the APIs of a cluster need no credentials.
+(`ha.world.real.socket_owners`), which also protects the ports without TLS.
 """
 
 from __future__ import annotations
@@ -19,19 +19,20 @@ import errno
 import os
 import random
 import socket
-from collections.abc import Callable
-from functools import partial
+from collections.abc import Callable, Mapping
+from functools import cache
 from pathlib import Path
 
 import trio
 
-from ha.world import Address, CopyResult, Listener, Stream
+from ha.world import Address, CopyResult, Credentials, Listener, Stream
 from ha.world.copying import copy_chunk, send_chunk
 from ha.world.real.routed_stream import RoutedStream
 from ha.world.real.routes import Routes
 from ha.world.real.socket_copy import copy_socket
 from ha.world.real.socket_owners import NodeFinder, find_socket
 from ha.world.real.sockets import SocketListener, SocketStream
+from ha.world.real.tls import TlsClient, TlsStream, server_context
 
 _IP_BIND_ADDRESS_NO_PORT = 24
 _GUARD_PORT = 61046  # above the ephemeral ports, and needs no privileges
@@ -114,12 +115,35 @@ class Subnet:
 class LoopbackNetwork:
     """Implements `ha.world.Network` for one address."""
 
-    def __init__(self, address: str, routes: Routes | None = None, disks: Path | None = None) -> None:
-        """`routes` are those of its process, None for a client. `disks`: the directory of all disks."""
+    def __init__(
+        self,
+        address: str,
+        routes: Routes | None = None,
+        disks: Path | None = None,
+        *,
+        tls: Mapping[int, Credentials] | None = None,
+    ) -> None:
+        """`routes` are those of its process, None for a client. `disks`: the directory of all disks.
+
+        `tls`: by port, the credentials with which it dials by default.
+        """
+        self._tls = tls or {}
+        self._tls_client = cache(TlsClient)
         self._address, self._routes = address, routes
         self._nodes = None if disks is None else NodeFinder(disks)
 
-    async def dial(self, address: Address) -> Stream:
+    async def dial(self, address: Address, *, tls: Credentials | None = None) -> Stream:
+        tls = tls or self._tls.get(address.port)
+        if tls is None:
+            return await self._connect(address)
+        client = self._tls_client(tls)
+        try:
+            return await client.connect(await self._connect(address), address)
+        except ConnectionRefusedError:
+            client.forget(address)
+            raise
+
+    async def _connect(self, address: Address) -> SocketStream | RoutedStream:
         route = None if self._routes is None else self._routes.find(address.ip)
         if route is not None:
             await route.handshake(address)
@@ -133,8 +157,17 @@ class LoopbackNetwork:
             raise
         return SocketStream(sock) if route is None else RoutedStream(sock, route)
 
-    async def listen(self, port: int, *, address: str | None = None, identify: bool = False) -> Listener:
+    async def listen(
+        self,
+        port: int,
+        *,
+        address: str | None = None,
+        identify: bool = False,
+        tls: Credentials | None = None,
+        allow_anonymous: bool = False,
+    ) -> Listener:
         """With port 0 the kernel chooses a free one."""
+        context = None if tls is None else server_context(tls, allow_anonymous=allow_anonymous)
         sock = trio.socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         try:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -145,9 +178,16 @@ class LoopbackNetwork:
         except BaseException:
             sock.close()
             raise
-        return SocketListener(sock, partial(self._accept, identify=identify))
 
-    def _accept(self, sock: trio.socket.SocketType, dialler: Address, *, identify: bool) -> Stream | None:
+        def open_stream(accepted: trio.socket.SocketType, dialler: Address) -> Stream | None:
+            stream = self._accept(accepted, dialler, identify=identify)
+            return stream if stream is None or context is None else TlsStream(stream, context)
+
+        return SocketListener(sock, open_stream)
+
+    def _accept(
+        self, sock: trio.socket.SocketType, dialler: Address, *, identify: bool
+    ) -> SocketStream | RoutedStream | None:
         """Return the stream of a new connection. Return None if its user is not trusted or its node is unknown."""
         dialled = find_socket(dialler, Address(*sock.getsockname()))
         if dialled is None or not dialled.is_trusted:

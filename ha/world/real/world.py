@@ -13,28 +13,42 @@ Guarantees:
 * When the zygote dies, the body of the context is cancelled, and `open_world` raises `WorldLostError`.
 
 Afterwards the run directory contains ``logs/<node>/<process>.log`` (with ``logs/world/zygote.log``) and
-``disks/<node>/<process>/``.
+``disks/<node>/<process>/``. The keys in ``pki/`` are deleted, because people share run directories.
 """
 
 from __future__ import annotations
 
 import os
 import random
+import shutil
 import sys
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Literal
 
 import trio
 
-from ha.world import Disturbance, Evidence, Host, Link, NotAttestedError, ProcessExit, ProcessInfo, Signal
+from ha.world import (
+    Authority,
+    Credentials,
+    Disturbance,
+    Evidence,
+    Host,
+    Identity,
+    Link,
+    NotAttestedError,
+    ProcessExit,
+    ProcessInfo,
+    Signal,
+)
 from ha.world.real.disk import RealDisk
 from ha.world.real.disturbances import Disturbances
 from ha.world.real.host import Log, NoProcesses, RealHost, open_log
 from ha.world.real.log_watch import wait_line
-from ha.world.real.network import LoopbackNetwork, Subnet
+from ha.world.real.network import LoopbackNetwork, Subnet, shared_subnet
 from ha.world.real.resource_usage import proportional_set_size
+from ha.world.real.tls import WARM_UP
 from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import WorldLostError, ZygoteClient
 from ha.world.real.zygote.process import ZygoteProcess
@@ -55,6 +69,7 @@ class RealWorld:
         self._subnet = subnet
         self._setup = setup
         self._directory = Path(setup.directory)
+        self._pki = self._directory / "pki"
         self._zygote = ZygoteClient(process.socket)
         self._disturbances = Disturbances(self._zygote, setup.nodes, self._directory / "disks", setup.seed)
         self._closing: trio.Event | None = None
@@ -63,8 +78,21 @@ class RealWorld:
         """Raises LookupError."""
         return self._setup.nodes[node]
 
+    @property
+    def shared_subnet(self) -> str:
+        return shared_subnet(self._subnet.node_subnet(0))
+
+    def authority(self, name: str) -> Authority:
+        """Raises OSError."""
+        from ha.world.real.authority import FileAuthority  # noqa: PLC0415  (the zygote must not load `cryptography`)
+
+        if not self._pki.exists():
+            self._pki.mkdir(mode=0o700)
+            FileAuthority(self._pki / WARM_UP).issue(WARM_UP, Identity(WARM_UP), [WARM_UP])  # for the zygote
+        return FileAuthority(self._pki / name)
+
     @asynccontextmanager
-    async def client(self, name: str) -> AsyncIterator[Host]:
+    async def client(self, name: str, tls: Mapping[int, Credentials] | None = None) -> AsyncIterator[Host]:
         address = self._subnet.take_client_address()
         fd = open_log(self._directory, "clients", name)
         try:
@@ -73,7 +101,7 @@ class RealWorld:
                 process=name,
                 address=address,
                 subnet="",
-                net=LoopbackNetwork(address),
+                net=LoopbackNetwork(address, tls=tls),
                 disk=RealDisk(self._directory / "disks" / "clients" / name),
                 processes=NoProcesses(),
                 random=random.Random(f"{self._setup.seed}/clients/{name}"),  # noqa: S311  (reproducible on purpose)
@@ -147,6 +175,8 @@ class RealWorld:
         finally:
             await self._zygote.aclose()
             self._subnet.release()
+            if self._pki.exists():
+                shutil.rmtree(self._pki)
 
     async def _close_zygote(self) -> None:
         try:

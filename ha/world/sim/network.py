@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import errno
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import TypeAlias
 
 import trio
 
-from ha.world import Address, CopyResult, Stream
+from ha.world import Address, CopyResult, Credentials, Identity, Stream
 from ha.world.copying import copy_streams
 from ha.world.sim.clock import clock, sleep_until
+from ha.world.sim.tls import encode_hello, verify_hello
 from ha.world.sim.wire import WINDOW_BYTES, Pipe, Wire
 
 BACKLOG = 128
 _FIRST_PORT, _PORTS = 32768, 28232
 """The range of ephemeral ports, as on Linux."""
+_Verify: TypeAlias = Callable[[bytes], Identity | None]
 
 
 class SimStream(trio.abc.HalfCloseableStream):
@@ -23,6 +27,11 @@ class SimStream(trio.abc.HalfCloseableStream):
     def __init__(self, owner: SimNetwork, sending: Pipe, receiving: Pipe, peer: str) -> None:
         self._owner, self.sending, self.receiving, self.peer = owner, sending, receiving, peer
         self._closed = self._sent_eof = self._is_sending = self._is_receiving = False
+        self.hello = b""
+        """What a client with TLS still has to send before its data."""
+        self.verify: _Verify | None = None
+        """Set while a server with TLS waits for the hello."""
+        self.identity: Identity | None = None
         owner.streams[self] = None
 
     def check_open(self) -> None:
@@ -40,6 +49,8 @@ class SimStream(trio.abc.HalfCloseableStream):
         try:
             rest = bytes(data)
             await self.sending.wait_room(self)
+            if self.hello:
+                rest, self.hello = self.hello + rest, b""
             while rest:
                 self.sending.put(rest[:WINDOW_BYTES])
                 rest = rest[WINDOW_BYTES:]
@@ -58,9 +69,20 @@ class SimStream(trio.abc.HalfCloseableStream):
             raise trio.BusyResourceError("another task is receiving")
         self._is_receiving = True
         try:
+            if self.verify is not None:
+                await self._receive_hello(self.verify)
             return await self.receiving.take(self, max_bytes or 65536)
         finally:
             self._is_receiving = False
+
+    async def _receive_hello(self, verify: _Verify) -> None:
+        """A hello begins a segment, so it arrives whole."""
+        data = await self.receiving.take(self, WINDOW_BYTES)
+        if data:
+            hello, _, rest = data.partition(b"\n")
+            self.identity, self.verify = verify(hello), None
+            if rest:
+                self.receiving.unread(rest)
 
     async def send_eof(self) -> None:
         await trio.lowlevel.checkpoint()
@@ -88,13 +110,14 @@ class SimStream(trio.abc.HalfCloseableStream):
 class SimListener(trio.abc.Listener[trio.abc.HalfCloseableStream]):
     """Accepts connections to one address. They wait in the backlog even while the process is paused."""
 
-    def __init__(self, owner: SimNetwork, address: Address) -> None:
-        self.owner, self.address = owner, address
+    def __init__(self, owner: SimNetwork, address: Address, verify: _Verify | None) -> None:
+        self.owner, self.address, self._verify = owner, address, verify
         self._sender, self._receiver = trio.open_memory_channel[SimStream](BACKLOG)
         owner.listeners[self] = None
 
     def offer(self, stream: SimStream) -> None:
         """Add a connection to the backlog. Raises trio.WouldBlock when it is full."""
+        stream.verify = self._verify
         self._sender.send_nowait(stream)
 
     async def accept(self) -> SimStream:
@@ -132,8 +155,10 @@ class SimNetwork:
             wire.node_addresses[ip] = node_ip
         self.streams: dict[SimStream, None] = {}
         self.listeners: dict[SimListener, None] = {}
+        self.tls: Mapping[int, Credentials] = {}
+        """By port, the credentials with which it dials by default."""
 
-    async def dial(self, address: Address) -> SimStream:
+    async def dial(self, address: Address, *, tls: Credentials | None = None) -> SimStream:
         """Connect. This takes one round trip, once neither direction is cut."""
         self._check_attached()
         wire, here, there = self.wire, self._node_ip, self.wire.node_addresses.get(address.ip, address.ip)
@@ -150,6 +175,8 @@ class SimNetwork:
             raise ConnectionRefusedError(errno.ECONNREFUSED, f"connection to {address} refused")
         out, back = wire.connect(here, there)
         mine = SimStream(self, out, back, str(address))
+        if tls := tls or self.tls.get(address.port):
+            mine.hello = encode_hello(tls, address.ip)
         theirs = SimStream(listener.owner, back, out, f"{self.ip}:{_FIRST_PORT + out.number % _PORTS}")
         try:
             listener.offer(theirs)
@@ -165,6 +192,8 @@ class SimNetwork:
         *,
         address: str | None = None,
         identify: bool = False,  # noqa: ARG002  (see `ha.world`)
+        tls: Credentials | None = None,
+        allow_anonymous: bool = False,
     ) -> SimListener:
         assert address is None, "simulated nodes share no addresses"
         self._check_attached()
@@ -172,7 +201,8 @@ class SimNetwork:
         own = Address(self.ip, port)
         if own in self.wire.listeners:
             raise OSError(errno.EADDRINUSE, f"address in use: {own}")
-        self.wire.listeners[own] = listener = SimListener(self, own)
+        verify = None if tls is None else partial(verify_hello, server=tls, allow_anonymous=allow_anonymous)
+        self.wire.listeners[own] = listener = SimListener(self, own, verify)
         return listener
 
     async def copy(self, source: Stream, sink: Stream, count: Callable[[int], None]) -> CopyResult:

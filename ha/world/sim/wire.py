@@ -320,6 +320,14 @@ class Pipe:
             self._reader = trio.lowlevel.current_task()
             await trio.lowlevel.wait_task_rescheduled(self._abort)
 
+    def unread(self, data: bytes) -> None:
+        """Put back the end of what `take` has just returned."""
+        self._arrived.appendleft(data)
+        if self._back.cuts:
+            self._unacknowledged_bytes -= len(data)
+        else:
+            self._used_bytes += len(data)
+
     def _abort(self, _: object) -> trio.lowlevel.Abort:
         self._reader = None
         return trio.lowlevel.Abort.SUCCEEDED

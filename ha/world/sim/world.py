@@ -24,7 +24,9 @@ import trio
 
 from ha.world import (
     SIGNALS,
+    Authority,
     BitFlip,
+    Credentials,
     Disturbance,
     Evidence,
     Host,
@@ -50,6 +52,7 @@ from ha.world.sim.host import EPOCH_S, SimHost
 from ha.world.sim.log_watch import LogWatch
 from ha.world.sim.scheduling import PROCESS, Gate
 from ha.world.sim.streams import reseed
+from ha.world.sim.tls import SimAuthority
 from ha.world.sim.trace import Trace
 from ha.world.sim.wire import Wire
 
@@ -177,9 +180,17 @@ class SimWorld:
         disk, clock = self.device(node, process), self.clock(node)
         return SimHost(self, node, process, address=address, disk=disk, clock=clock, random=random)
 
+    @property
+    def shared_subnet(self) -> str:
+        return ""
+
+    def authority(self, name: str) -> Authority:
+        return SimAuthority(name)
+
     @asynccontextmanager
-    async def client(self, name: str) -> AsyncIterator[Host]:
+    async def client(self, name: str, tls: Mapping[int, Credentials] | None = None) -> AsyncIterator[Host]:
         host = self.new_host(name, name)
+        host.net.tls = tls or {}
         try:
             yield host
         finally:

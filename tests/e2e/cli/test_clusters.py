@@ -7,9 +7,12 @@ import os
 import re
 import shutil
 import signal
+import ssl
 import subprocess
 import time
 import urllib.request
+from contextlib import closing
+from http.client import HTTPSConnection
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -44,6 +47,24 @@ def home(tmp_path_factory: pytest.TempPathFactory):
 
 def _state(home: Path) -> dict:
     return json.loads((home / ".local/state/ha/stacked-3/cluster.json").read_text())
+
+
+def _context(ca_file: str, cert_file: str = "", key_file: str = "") -> ssl.SSLContext:
+    context = ssl.create_default_context(cafile=ca_file)
+    context.verify_flags |= ssl.VERIFY_X509_STRICT  # the default since Python 3.13
+    if cert_file:
+        context.load_cert_chain(cert_file, key_file)
+    return context
+
+
+def _get(home: Path, target: str, holder: str = "", *, trust: str = "kubernetes", timeout_s: float = 5) -> int:
+    """Return the status of a GET of ``ip:port/path``. `holder` names a certificate. Raises OSError."""
+    pki = f"{_state(home)['directory']}/pki"
+    context = _context(f"{pki}/{trust}/ca.crt", holder and f"{pki}/{holder}.crt", f"{pki}/{holder}.key")
+    address, _, path = target.partition("/")
+    with closing(HTTPSConnection(address, timeout=timeout_s, context=context)) as connection:
+        connection.request("GET", f"/{path}")
+        return connection.getresponse().status
 
 
 def _kubectl(home: Path, *arguments: str) -> str:
@@ -82,7 +103,9 @@ def test_every_metric_of_the_dashboard_is_exported(home: Path) -> None:
     for job in jobs:
         for instance in job["static_configs"]:
             (address,) = instance["targets"]
-            with urllib.request.urlopen(f"http://{address}{job.get('metrics_path', '/metrics')}", timeout=5) as answer:
+            url = f"{job.get('scheme', 'http')}://{address}{job.get('metrics_path', '/metrics')}"
+            context = _context(**job["tls_config"]) if "tls_config" in job else None
+            with urllib.request.urlopen(url, timeout=5, context=context) as answer:
                 exported[job["job_name"]] |= {sample.name for sample in parse(answer.read().decode())}
     assert all("process_cpu_seconds_total" in names for job, names in exported.items() if job != "containers")
     panels = json.loads((ROOT / "docs/assets/dashboard.json").read_text())["panels"]
@@ -90,6 +113,33 @@ def test_every_metric_of_the_dashboard_is_exported(home: Path) -> None:
     used = {name for query in queries for name in re.findall(r"\b[a-z]+_\w+", NO_METRIC.sub("", query))}
     assert len(used) > 15
     assert used - set[str]().union(*exported.values()) == set()
+
+
+def test_certificate_of_another_authority_is_refused(home: Path) -> None:
+    state = _state(home)
+    servers = {"kubernetes": state["endpoint"], "etcd": state["members"]["control-plane-1"]}
+    for own, other in (("kubernetes", "etcd"), ("etcd", "kubernetes")):
+        target = f"{servers[own]}/version"
+        assert _get(home, target, f"{own}/admin", trust=own) == 200
+        with pytest.raises(ssl.SSLCertVerificationError):
+            _get(home, target, f"{own}/admin", trust=other)
+        with pytest.raises((ssl.SSLError, ConnectionError)):
+            _get(home, target, f"{other}/admin", trust=own)
+
+
+def test_components_serve_only_their_health_without_credentials(home: Path) -> None:
+    node = _state(home)["nodes"][0]["address"]
+    for port in (10250, 10257, 10258, 10259):
+        assert _get(home, f"{node}:{port}/healthz") == 200
+        assert _get(home, f"{node}:{port}/metrics") == 401
+        assert _get(home, f"{node}:{port}/metrics", "kubernetes/worker-1.kubelet") == 403
+    with pytest.raises((ssl.SSLError, ConnectionError)):
+        _get(home, f"{node}:2379/version", trust="etcd")
+
+
+def test_namespaces_have_the_certificate_of_the_authority(home: Path) -> None:
+    published = json.loads(_kubectl(home, "get", "configmap", "kube-root-ca.crt", "-o", "json"))["data"]["ca.crt"]
+    assert published == Path(_state(home)["directory"], "pki/kubernetes/ca.crt").read_text()
 
 
 def test_manual_fault_takes_effect_and_is_undone(home: Path) -> None:
@@ -112,15 +162,14 @@ def test_manual_fault_is_undone_when_its_command_ends(home: Path, last: signal.S
             assert "pause worker-1" in chaos.stdout.readline()
             assert "SIGSTOP" in chaos.stdout.readline()
             with pytest.raises(TimeoutError):
-                urllib.request.urlopen(f"http://{worker}:10250/healthz", timeout=0.5)
+                _get(home, f"{worker}:10250/healthz", timeout_s=0.5)
             chaos.send_signal(last)
             said = chaos.stdout.read()
         finally:
             chaos.kill()
     assert chaos.returncode == (0 if last == signal.SIGINT else -signal.SIGKILL)
     assert ("undo pause worker-1" in said) == (last == signal.SIGINT)
-    with urllib.request.urlopen(f"http://{worker}:10250/healthz", timeout=5) as answer:
-        assert answer.status == 200
+    assert _get(home, f"{worker}:10250/healthz") == 200
 
 
 @pytest.mark.parametrize(
@@ -282,9 +331,10 @@ def test_damaged_cluster_is_reported_and_can_be_removed(tmp_path: Path) -> None:
 
 def test_store_without_control_plane_has_no_kubeconfig(tmp_path: Path) -> None:
     try:
-        up = ha("up", "etcd-3", home=tmp_path)
+        up = ha("up", "etcd-3", "--insecure", home=tmp_path)
         assert up.returncode == 0, up.stderr
-        assert "export ETCDCTL_ENDPOINTS=127." in up.stdout
+        assert "export ETCDCTL_ENDPOINTS=http://127." in up.stdout
+        assert "ETCDCTL_CERT" not in up.stdout
         assert "KUBECONFIG" not in up.stdout
         done = ha("status", "--json", home=tmp_path)
         assert done.returncode == 0, done.stdout

@@ -49,13 +49,14 @@ spec:
         - {name: config, mountPath: /etc/config, readOnly: true}
 """
 DIAL = """
-import encodings.idna, os, socket, sys  # the other user may not be able to read modules
+import encodings.idna, os, socket, ssl, sys  # the other user may not be able to read modules
 os.setuid(int(sys.argv[3]))
 with socket.create_connection((sys.argv[1], int(sys.argv[2]))) as server:
     try:
+        server = ssl._create_unverified_context().wrap_socket(server)
         server.sendall(b"GET /version HTTP/1.1\\r\\nHost: x\\r\\n\\r\\n")
         print(len(server.recv(100)))
-    except (BrokenPipeError, ConnectionResetError):
+    except (ConnectionError, ssl.SSLError):
         print(0)
 """
 
@@ -138,7 +139,7 @@ def test_nginx_serves_its_page(kubectl: Client, name: str) -> None:
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can act as another user")
 def test_other_users_of_the_machine_are_not_served(kubeconfig: Path) -> None:
     server = yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
-    ip, _, port = server.removeprefix("http://").partition(":")
+    ip, _, port = server.removeprefix("https://").partition(":")
     received = [
         int(subprocess.run([sys.executable, "-c", DIAL, ip, port, uid], capture_output=True, check=True).stdout)
         for uid in ("0", "65534")

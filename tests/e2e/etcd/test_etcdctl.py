@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
 def start(endpoints: str, *arguments: str) -> subprocess.Popen[str]:
     command = [str(Path(etcd_binary()).with_name("etcdctl")), *arguments]
-    environment = {"ETCDCTL_ENDPOINTS": endpoints, "PATH": os.environ["PATH"]}
+    environment = os.environ | {"ETCDCTL_ENDPOINTS": endpoints}
     pipe = subprocess.PIPE
     return subprocess.Popen(command, env=environment, stdin=pipe, stdout=pipe, stderr=pipe, text=True)
 
@@ -117,10 +117,17 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 @pytest.fixture(scope="module")
-def endpoints(home: Path) -> str:
-    """The members, as ``ha status`` prints them."""
-    (line,) = re.findall("ETCDCTL_ENDPOINTS=(.*)", ha("status", home=home).stdout)
-    return line.strip()
+def variables(home: Path) -> dict[str, str]:
+    """The variables that ``ha status`` prints."""
+    return dict(re.findall(r"(ETCDCTL_[A-Z]+)=(\S+)", ha("status", home=home).stdout))
+
+
+@pytest.fixture
+def endpoints(variables: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> str:
+    """The members. Their certificates are in the environment."""
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    return variables["ETCDCTL_ENDPOINTS"]
 
 
 def test_all_members_agree(endpoints: str) -> None:

@@ -15,12 +15,13 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from random import Random
-from typing import Protocol
+from typing import Any, Protocol
 
 import pytest
 import trio
 
-from ha.world import Address, Disk, Disturbance, Evidence, Host, Link, Listener, Stream
+from ha.world import Address, Authority, Disk, Disturbance, Evidence, Host, Link, Listener, Stream
+from ha.world.real.authority import FileAuthority
 from ha.world.real.disk import DiskFaults, RealDisk
 from ha.world.real.disturbances import Disturbances, ProcessDisturbances
 from ha.world.real.host import Log, RealHost, WallClock
@@ -43,6 +44,7 @@ class WorldUnderTest(Protocol):
     """Upper limit for everything that no disturbance delays."""
 
     def address(self, node: str) -> str: ...
+    def authority(self, name: str) -> Authority: ...
     def host(self, node: str, process: str = "main") -> Host: ...
     def disk(self, node: str, process: str = "main") -> Disk: ...
     async def impose(self, disturbance: Disturbance) -> Evidence: ...
@@ -63,13 +65,13 @@ class AutoClosingNetwork(LoopbackNetwork):
         super().__init__(address, routes)
         self._opened = opened
 
-    async def dial(self, address: Address) -> Stream:
-        stream = await super().dial(address)
+    async def dial(self, address: Address, **options: Any) -> Stream:
+        stream = await super().dial(address, **options)
         self._opened.append(stream)
         return stream
 
-    async def listen(self, port: int) -> Listener:
-        listener = _Listener(await super().listen(port), self._opened)
+    async def listen(self, port: int, **options: Any) -> Listener:
+        listener = _Listener(await super().listen(port, **options), self._opened)
         self._opened.append(listener)
         return listener
 
@@ -110,6 +112,9 @@ class _Real:
 
     def address(self, node: str) -> str:
         return self._addresses[node]
+
+    def authority(self, name: str) -> Authority:
+        return FileAuthority(self._directory / name)
 
     def host(self, node: str, process: str = "main") -> RealHost:
         if (node, process) not in self._hosts:

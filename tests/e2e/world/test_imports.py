@@ -17,9 +17,9 @@ def _imported(code: str) -> set[str]:
     return {*subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()}
 
 
-def test_worlds_import_no_test_framework() -> None:
+def test_worlds_import_no_test_framework_and_no_cryptography() -> None:
     loaded = _imported("import ha.world.real.world, ha.world.sim")
-    assert not {"hypothesis", "pytest", "trio.testing"} & loaded
+    assert not {"cryptography", "hypothesis", "pytest", "trio.testing"} & loaded
 
 
 @pytest.mark.parametrize("module", ["run", "bench", "clusters", "status", "chaos", "doctor", "list", "validate"])

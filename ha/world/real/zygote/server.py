@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from ha.world import SIGNALS, ProcessExit, ProcessInfo
+from ha.world.real import tls
 from ha.world.real.host import Log, open_log
 from ha.world.real.lifeline import adopt_orphans, set_process_title
 from ha.world.real.shared_memory import SharedMemory
@@ -170,6 +171,8 @@ class Zygote:
             raise ValueError(f"{address} is not of {subnet}, the subnet of {node.name}")
         is_boot = request.boot and connection is self._supervisor
         incarnation = self._table.check_start(node, request.name, boot=is_boot)
+        if not self._connections and (credentials := self._directory / "pki" / tls.WARM_UP).exists():
+            tls.warm_up(credentials)  # before the first process
         ours, theirs = socket.socketpair()
         log_fd = open_log(self._directory, node.name, request.name)
         spec = ChildSpec(

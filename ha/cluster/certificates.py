@@ -1,0 +1,68 @@
+"""The certificates of a cluster, which ``kubeadm init`` writes to /etc/kubernetes/pki.
+
+As with kubeadm, etcd has its own authority. A member accepts every certificate of its authority, so with a single one a
+kubelet could bypass the API server. Unlike kubeadm, a component uses one certificate as a server and as a client.
+"""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Network
+
+import msgspec
+
+from ha.cluster.ports import ETCD_CLIENT, METRICS
+from ha.kube.component_access import ADMINISTRATORS, API_SERVER
+from ha.spec import Topology
+from ha.world import Authority, Credentials, Identity, World
+
+_CANDIDATES = ("cloud-controller-manager", "kube-controller-manager", "kube-scheduler")
+_API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
+
+
+class Certificates(msgspec.Struct, frozen=True, kw_only=True):
+    """Empty in an insecure cluster."""
+
+    components: dict[tuple[str, str], Credentials] = {}
+    """By node and component."""
+    admin: dict[int, Credentials] = {}
+    """Those of the administrator, for each port with TLS."""
+    root_ca: str = ""
+    """The certificate of the authority that clients of the API trust, in PEM."""
+
+    def of(self, node: str, component: str) -> Credentials | None:
+        """Return the credentials of a component, or None in an insecure cluster."""
+        return self.components[node, component] if self.components else None
+
+
+def issue_certificates(world: World, topology: Topology) -> Certificates:
+    """Create the authorities of a cluster, and issue all its certificates."""
+    if topology.insecure:
+        return Certificates()
+    kubernetes, etcd = world.authority("kubernetes"), world.authority("etcd")
+    admin = kubernetes.issue("admin", Identity("kubernetes-admin", (ADMINISTRATORS,)))
+    components: dict[tuple[str, str], Credentials] = {}
+
+    def issue(authority: Authority, node: str, component: str, identity: Identity, *addresses: str) -> None:
+        components[node, component] = authority.issue(f"{node}.{component}", identity, addresses)
+
+    api_addresses = [*_API_NAMES, *map(world.address, topology.names("load-balancer"))]
+    if world.shared_subnet:
+        api_addresses.append(str(IPv4Network(world.shared_subnet)[1]))  # of the Service "kubernetes"
+    for node, role in topology.node_roles.items():
+        address = world.address(node)
+        if role == "load-balancer":
+            components[node, "load-balancer"] = admin.anonymous()
+            continue
+        issue(kubernetes, node, "kubelet", Identity(f"system:node:{node}", ("system:nodes",)), address)
+        if role == topology.etcd_role:
+            issue(etcd, node, "etcd", Identity(node), address)
+        if role != "etcd":
+            issue(kubernetes, node, "kube-proxy", Identity("system:kube-proxy"))
+        if role == "control-plane":
+            issue(kubernetes, node, "kube-apiserver", API_SERVER, address, *api_addresses)
+            issue(etcd, node, "kube-apiserver-etcd-client", Identity("kube-apiserver-etcd-client"))
+            for component in _CANDIDATES:
+                issue(kubernetes, node, component, Identity(f"system:{component}"), address)
+    by_port = {METRICS[component]: admin for component in (*_CANDIDATES, "kube-apiserver", "kubelet")}
+    by_port[ETCD_CLIENT] = etcd.issue("admin", Identity("etcd-admin"))
+    return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem)
