@@ -31,6 +31,7 @@ nav:
       - Watch a cluster, and break it: how-to/live.md
       - Use kubectl on a cluster: how-to/kubectl.md
       - Run commands in Pods: how-to/pods.md
+      - Control access: how-to/access-control.md
       - Use etcdctl on a cluster: how-to/etcdctl.md
       - Monitor a cluster: how-to/metrics.md
       - Run the real etcd and HAProxy: how-to/real-programs.md

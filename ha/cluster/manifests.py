@@ -120,6 +120,7 @@ def _api_server(plan: Plan, node: str) -> apiserver.Config:
         secure=tls is not None,
         tls=tls,
         etcd_tls=plan.certificates.of(node, "kube-apiserver-etcd-client"),
+        endpoint=str(plan.endpoint),
         store_request_timeout_s=plan.topology.timings.store_request_timeout,
         pod_eviction_toleration_s=plan.topology.timings.pod_eviction_toleration,
     )

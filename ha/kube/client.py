@@ -24,7 +24,7 @@ import trio
 
 from ha.http import Client, ConnectionLost, Response, StreamedResponse
 from ha.kube.errors import ApiError
-from ha.kube.kinds import POD, Kind, Object
+from ha.kube.kinds import POD, SERVICE_ACCOUNT, TOKEN_REQUEST, Kind, Object
 from ha.metrics import Histogram, Metrics
 from ha.world import Address, Dialler
 
@@ -210,6 +210,11 @@ class KubeClient:
         target = {"apiVersion": "v1", "kind": "Node", "name": node}
         binding = {"apiVersion": "v1", "kind": "Binding", "metadata": meta, "target": target}
         await self._call("POST", POD.path(namespace, pod_name, "binding"), binding)
+
+    async def create_token(self, account: str, namespace: str, spec: Object) -> str:
+        """Return a new token of a ServiceAccount. `spec`: that of a TokenRequest."""
+        path = SERVICE_ACCOUNT.path(namespace, account, "token")
+        return str((await self._call("POST", path, _typed(TOKEN_REQUEST, {"spec": spec})))["status"]["token"])
 
     @asynccontextmanager
     async def watch(

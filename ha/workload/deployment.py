@@ -114,7 +114,7 @@ def manifest(name: str, replicas: int, image: str = PAUSE) -> Object:
             "selector": {"matchLabels": labels},
             "template": {
                 "metadata": {"labels": labels},
-                "spec": {"containers": [{"name": program, "image": image}]},
+                "spec": {"containers": [{"name": program, "image": image}], "automountServiceAccountToken": False},
             },
         },
     }

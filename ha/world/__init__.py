@@ -371,6 +371,14 @@ class Host(Protocol):
         """The random stream of this process, derived from the seed of the run."""
         ...
 
+    def secret_bytes(self, count: int) -> bytes:
+        """Random bytes for a key. In the real world they do not follow from the seed, unlike those of `random`."""
+        ...
+
+    def actual_port(self, port: int) -> int:
+        """The port at which commands in containers reach a listener on `port`. Without root, low ports are moved."""
+        ...
+
     def wall_clock(self) -> float:
         """Seconds since the epoch on this node's clock. It may jump or drift: never use it to measure durations."""
         ...

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
 from functools import partial
@@ -13,7 +14,7 @@ import trio
 from ha.controlplane import apiserver
 from ha.etcd.machine import EtcdMachine
 from ha.http import Client, Response
-from ha.world import Address
+from ha.world import Address, with_tls
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.world import FakeWorld
 
@@ -23,6 +24,8 @@ DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 MERGE = "application/merge-patch+json"
 JSON_PATCH = "application/json-patch+json"
 STRATEGIC_MERGE = "application/strategic-merge-patch+json"
+DENIAL = re.compile(r"forbidden: (?:[Uu]ser|node|can only) .{,150}")
+"""Finds in a log that access control has rejected a request."""
 
 
 class Api:
@@ -31,6 +34,13 @@ class Api:
     def __init__(self, client: Client, etcd: FakeEtcd) -> None:
         self.client = client
         self.etcd = etcd
+        self._headers: dict[str, str] = {}
+
+    def with_headers(self, headers: dict[str, str]) -> Api:
+        """Return a client that adds headers to its requests."""
+        other = Api(self.client, self.etcd)
+        other._headers = self._headers | headers
+        return other
 
     async def request(
         self,
@@ -42,7 +52,7 @@ class Api:
         content_type: str = "application/json",
     ) -> Response:
         data = body if isinstance(body, bytes) else b"" if body is None else orjson.dumps(body)
-        headers = {"accept": accept} | ({"content-type": content_type} if data else {})
+        headers = self._headers | {"accept": accept} | ({"content-type": content_type} if data else {})
         return await self.client.request(method, path, body=data, headers=headers, timeout_s=60)
 
     async def request_json(
@@ -107,7 +117,8 @@ async def api_server(
     host = world.host(node, "kube-apiserver")
     async with trio.open_nursery() as nursery:
         await nursery.start(partial(apiserver.run, host, settings, etcd))
-        client = Client(world.host("client").net, Address(host.address, settings.port))
+        net = with_tls(world.host("client").net, settings.tls and settings.tls.anonymous())
+        client = Client(net, Address(host.address, settings.port))
         api = Api(client, etcd)
         if not unavailable:
             await api.ready()

@@ -11,7 +11,7 @@
     strategy, strategies                                    how kinds differ
     store, codec, cache                                     storage
     served, definitions, structural                         custom resources
-    reviews                                                 who a client is and what it may do
+    access                                                  who a client is and what it may do
     node_proxy                                              logs and commands of Pods, from the kubelet
     proxying                                                requests to Pods, Services and Nodes
     computed, resource_metrics                              objects that are not stored
@@ -36,6 +36,9 @@ import msgspec
 import trio
 
 from ha import http
+from ha.controlplane.apiserver.access.aggregation import keep_aggregated
+from ha.controlplane.apiserver.access.control import AccessControl
+from ha.controlplane.apiserver.access.tokens import Tokens
 from ha.controlplane.apiserver.bootstrap import SystemObjects
 from ha.controlplane.apiserver.cache import WatchCache
 from ha.controlplane.apiserver.definitions import Definitions
@@ -49,13 +52,14 @@ from ha.controlplane.apiserver.store import Store, StoreClient, compact_periodic
 from ha.controlplane.apiserver.strategies import make_strategies
 from ha.controlplane.apiserver.watching import Watches
 from ha.etcd.client import EtcdClient
+from ha.kube.kinds import CLUSTER_ROLE
 from ha.world import Address, Credentials, Host, with_tls
 
 __all__ = ["Config", "run", "serve"]
 
 _CACHE_WAIT_S = 3.0
-_SERVICE_CIDR = "10.96.0.0/12"
 """How long a read waits for the cache to reach a revision, as upstream."""
+_SERVICE_CIDR = "10.96.0.0/12"
 
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -77,6 +81,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """How many changes per kind the watch cache keeps at least."""
     compaction_interval_s: float = 300.0
     event_ttl_s: int = 3600
+    endpoint: str = ""
+    """Where the Service ``kubernetes`` leads: the address of the load balancer. Empty: to this server."""
     service_cidr: str = ""
     """The range of cluster IPs. Empty: the addresses that all nodes share, or 10.96.0.0/12 if there are none."""
     pod_eviction_toleration_s: float = 300.0
@@ -112,26 +118,28 @@ async def run(
         random=host.random,
     )
     cache = WatchCache(store, strategies, log_size=config.watch_log_size, log=host.log)
-    registry = Registry(store, cache, strategies, random=host.random, wall_clock=host.wall_clock)
+    registry = Registry(store, cache, strategies, random=host.random, wall_clock=host.wall_clock, secure=config.secure)
     reader = Reader(store, cache, wait_s=min(_CACHE_WAIT_S, config.store_request_timeout_s))
     watches = Watches(cache, reader, bookmark_period_s=config.watch_bookmark_period_s, random=host.random)
-    system_objects = SystemObjects(registry, service_cidr=service_cidr, port=config.port, log=host.log)
+    endpoint = Address.parse(config.endpoint) if config.endpoint else Address(host.address, config.port)
+    system_objects = SystemObjects(registry, host, service_cidr=service_cidr, endpoint=endpoint)
     health = Health(store, cache, period_s=config.store_probe_period_s, window_s=config.store_probe_window_s)
     served = ServedKinds(strategies, cache, address=f"{host.address}:{config.port}")
     definitions = Definitions(registry, cache, served, host.log)
+    access = AccessControl(cache, reader, health, Tokens(cache, reader, host.wall_clock), secure=config.secure)
     server = Server(
-        Handlers(registry, reader, watches, health, host.net, config.tls),
+        Handlers(registry, reader, watches, health, host.net, config.tls, access),
         health,
         store=store,
         cache=cache,
         watches=watches,
         served=served,
-        reader=reader,
+        access=access,
         host=host,
     )
 
     async def create_system_objects() -> None:
-        await system_objects.create()
+        access.tokens.key = await system_objects.create()
         health.bootstrapped = True
         await system_objects.keep()
 
@@ -141,6 +149,7 @@ async def run(
         nursery.start_soon(health.run)
         nursery.start_soon(create_system_objects)
         nursery.start_soon(definitions.run)
+        nursery.start_soon(keep_aggregated, registry, cache.caches[CLUSTER_ROLE], host.log)
         nursery.start_soon(compact_periodically, store, config.compaction_interval_s, host.log)
         await nursery.start(partial(http.serve, listener, server.handle, log=host.log, wall_clock=host.wall_clock))
         task_status.started()

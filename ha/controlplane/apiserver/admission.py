@@ -24,7 +24,7 @@ _PUBLIC = frozenset({"ha/pause", "ha/serve-hostname"})
 def check_images(obj: Object) -> list[Cause]:
     """Return a cause for every internal image that a Pod or a pod template may not use."""
     if obj["kind"] == POD.kind:
-        return [] if _is_mirror(obj) else _check_pod_spec(obj.get("spec") or {}, "spec")
+        return [] if is_mirror(obj) else _check_pod_spec(obj.get("spec") or {}, "spec")
     for path in _TEMPLATES:
         template: Object | None = obj
         for field in path.split("."):
@@ -46,7 +46,7 @@ def check_mirror_update(new: Object, old: Object) -> list[Cause]:
     return [Cause.forbidden(field, "may not add mirror pod annotation")]
 
 
-def _is_mirror(pod: Object) -> bool:
+def is_mirror(pod: Object) -> bool:
     return bool(annotations_of(pod).get(_MIRROR)) and bool((pod.get("spec") or {}).get("nodeName"))
 
 

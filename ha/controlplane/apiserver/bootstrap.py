@@ -1,57 +1,116 @@
-"""Creates the system namespaces, the Service of the API, the system PriorityClasses and the default StorageClass.
+"""Creates the objects that every cluster has, and the key that signs tokens.
 
-All API servers do this, and the first one succeeds. They also restore deleted objects.
+All API servers do this, and the first one succeeds. They also restore deleted objects. The key, the standard roles and
+the endpoints of the API take one transaction, because thirty writes would delay the start of a cluster.
+
+The Service ``kubernetes`` leads to the load balancer, which knows the healthy servers. Upstream lists every server
+there, at the cost of periodic writes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from copy import deepcopy
 from ipaddress import IPv4Network
 
 import trio
 
+from ha.controlplane.apiserver.access import standard_roles
+from ha.controlplane.apiserver.codec import codec_of
 from ha.controlplane.apiserver.priority import SYSTEM_CLASSES
 from ha.controlplane.apiserver.registry import Registry
+from ha.controlplane.apiserver.store import Check, Write
 from ha.kube.errors import ApiError
-from ha.kube.kinds import NAMESPACE, PRIORITY_CLASS, SERVICE, STORAGE_CLASS, Kind, Object
+from ha.kube.kinds import (
+    CLUSTER_ROLE,
+    CLUSTER_ROLE_BINDING,
+    ENDPOINT_SLICE,
+    ENDPOINTS,
+    NAMESPACE,
+    PRIORITY_CLASS,
+    SERVICE,
+    STORAGE_CLASS,
+    Kind,
+    Object,
+)
 from ha.kube.volumes import DEFAULT_CLASS, PROVISIONER
+from ha.world import Address, Host
 
 _SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease", "default")
+_SIGNING_KEY = "service_account_key"
+"""Its place in the store, outside of ``/registry/``."""
+_KEY_BYTES = 32
 _RETRY_S = 0.2
 _CHECK_PERIOD_S = 10.0
 
 
 class SystemObjects:
-    def __init__(self, registry: Registry, *, service_cidr: str, port: int, log: Callable[..., None]) -> None:
+    def __init__(self, registry: Registry, host: Host, *, service_cidr: str, endpoint: Address) -> None:
         self._registry = registry
-        self._log = log
+        self._host = host
         self._ip = str(IPv4Network(service_cidr).network_address + 1)
-        self._port = port
+        self._endpoint = endpoint
 
-    async def create(self) -> None:
-        """Create all objects. Retry until they exist."""
+    async def create(self) -> bytes:
+        """Create all objects. Retry until they exist. Return the key that signs tokens."""
+        while (key := await self._initialize()) is None:
+            await trio.sleep(_RETRY_S)
         for kind, namespace, obj in self._objects():
             while not await self._ensure(kind, namespace, obj):
                 await trio.sleep(_RETRY_S)
+        return key
 
     async def keep(self) -> None:
         """Restore deleted objects, forever. The cache contains those that exist, so the store gets no requests."""
+        objects = self._objects() + self._initial_objects()
         while True:
             await trio.sleep(_CHECK_PERIOD_S)
-            for kind, namespace, obj in self._objects():
+            for kind, namespace, obj in objects:
                 await self._ensure(kind, namespace, obj)
+
+    async def _initialize(self) -> bytes | None:
+        """Write the key and the initial objects, unless the key exists. Return the key, or None after an error."""
+        store = self._registry.store
+        try:
+            if stored := await store.get(_SIGNING_KEY):
+                return stored.value
+            key = self._host.secret_bytes(_KEY_BYTES).hex().encode()
+            writes = [Write(_SIGNING_KEY, key)]
+            for kind, namespace, obj in self._initial_objects():
+                meta = obj["metadata"] | self._registry.new_metadata()
+                writes.append(Write(kind.key(namespace, meta["name"]), codec_of(kind).encode(obj | {"metadata": meta})))
+            commit = await store.commit([Check(_SIGNING_KEY, 0)], writes)
+        except ApiError as error:
+            self._host.log("could not initialize the store, retrying", error=str(error))
+            return None
+        return key if commit.succeeded else commit.current[_SIGNING_KEY].value
+
+    def _initial_objects(self) -> list[tuple[Kind, str | None, Object]]:
+        """Return the objects of the first transaction. They need no defaults."""
+        meta, ip = {"name": "kubernetes", "namespace": "default"}, self._endpoint.ip
+        ports = [{"name": "https", "port": self._endpoint.port, "protocol": "TCP"}]
+        endpoint_slice = {
+            "metadata": {**meta, "labels": {"kubernetes.io/service-name": "kubernetes"}},
+            "addressType": "IPv4",
+            "endpoints": [{"addresses": [ip], "conditions": {"ready": True}}],
+            "ports": ports,
+        }
+        return [
+            *((CLUSTER_ROLE, None, role) for role in standard_roles.ROLES),
+            *((CLUSTER_ROLE_BINDING, None, binding) for binding in standard_roles.BINDINGS),
+            (ENDPOINTS, "default", {"metadata": meta, "subsets": [{"addresses": [{"ip": ip}], "ports": ports}]}),
+            (ENDPOINT_SLICE, "default", endpoint_slice),
+        ]
 
     def _objects(self) -> list[tuple[Kind, str | None, Object]]:
         service = {
             "metadata": {"name": "kubernetes", "labels": {"component": "apiserver", "provider": "kubernetes"}},
             "spec": {
                 "clusterIP": self._ip,
-                "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": self._port}],
+                "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": self._endpoint.port}],
             },
         }
         namespaces = [(NAMESPACE, None, {"metadata": {"name": name}}) for name in _SYSTEM_NAMESPACES]
-        classes = [(PRIORITY_CLASS, None, deepcopy(priority_class)) for priority_class in SYSTEM_CLASSES.values()]
+        classes = [(PRIORITY_CLASS, None, priority_class) for priority_class in SYSTEM_CLASSES.values()]
         storage_class = {
             "metadata": {"name": "standard", "annotations": {DEFAULT_CLASS: "true"}},
             "provisioner": PROVISIONER,
@@ -65,9 +124,9 @@ class SystemObjects:
         try:
             found, _ = await registry.find(registry.strategies[kind], kind.key(namespace, name))
             if found is None:
-                await registry.create(registry.strategies[kind], namespace, obj)
+                await registry.create(registry.strategies[kind], namespace, deepcopy(obj))
         except ApiError as error:
             if error.reason != "AlreadyExists":
-                self._log("could not create system object, retrying", kind=kind.kind, name=name, error=str(error))
+                self._host.log("could not create system object, retrying", kind=kind.kind, name=name, error=str(error))
                 return False
         return True

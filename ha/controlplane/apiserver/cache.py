@@ -32,7 +32,7 @@ from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.etcd.api import WatchBatch
 from ha.etcd.errors import CompactedError, EtcdError
 from ha.kube.errors import ApiError
-from ha.kube.kinds import Kind
+from ha.kube.kinds import Kind, Object
 from ha.kube.meta import labels_of
 
 NODE_NAME = "spec.nodeName"
@@ -74,6 +74,7 @@ class ResourceCache:
         self._log_size = log_size
         self._entries: dict[str, Entry] = {}
         self._paths: list[str] = []  # sorted
+        self._paths_on: dict[str, dict[str, None]] = {}  # of Pods, by node
         self._log: list[Change] = []
         self._log_start = 0  # the cursor of the first change in the log
         self._oldest_revision = 0
@@ -96,6 +97,23 @@ class ResourceCache:
             yield entries[paths[at]]
             at += 1
 
+    def objects(self) -> list[Object]:
+        """Return all objects, sorted by path."""
+        codec = self.strategy.codec
+        return [codec.decode(entry.raw, entry.revision) for entry in self.scan()]
+
+    def on_node(self, node: str) -> Iterator[Entry]:
+        """Yield the Pods of a node, the last changed one first."""
+        return (self._entries[path] for path in reversed(self._paths_on.get(node, {})))
+
+    def _index(self, old: Entry | None, new: Entry | None) -> None:
+        if old is not None and (node := old.fields.get(NODE_NAME)):
+            del self._paths_on[node][old.path]
+            if not self._paths_on[node]:
+                del self._paths_on[node]
+        if new is not None and (node := new.fields.get(NODE_NAME)):
+            self._paths_on.setdefault(node, {})[new.path] = None
+
     def decode(self, stored: Stored) -> Entry:
         """Return the entry of a stored object. It is not added to the cache."""
         codec = self.strategy.codec
@@ -108,6 +126,9 @@ class ResourceCache:
         """Replace everything by the state at `revision`. All cursors and all older revisions become too old."""
         self._entries = {e.path: e for e in entries}
         self._paths = sorted(self._entries)
+        self._paths_on = {}
+        for entry in self._entries.values():
+            self._index(None, entry)
         self._log_start += len(self._log) + 1
         self._log = []
         self._oldest_revision = revision
@@ -127,6 +148,7 @@ class ResourceCache:
             self._append(Change("DELETED", revision, old, None))
 
     def _append(self, change: Change) -> None:
+        self._index(change.old, change.new)
         self._log.append(change)
         if len(self._log) >= 2 * self._log_size:
             self._oldest_revision = self._log[self._log_size - 1].revision

@@ -15,7 +15,7 @@ from typing import Literal
 import msgspec
 
 from ha.controlplane.apiserver.priority import SYSTEM_CLASSES
-from ha.controlplane.apiserver.registry import Registry, WriteResult
+from ha.controlplane.apiserver.registry import Admit, Registry, WriteResult
 from ha.controlplane.apiserver.store import Check, Stored, Write
 from ha.controlplane.apiserver.strategies.system import UNDELETABLE_NAMESPACES
 from ha.controlplane.apiserver.strategy import Strategy
@@ -52,7 +52,9 @@ class Deletion:
         self._registry = registry
         self._store = registry.store
 
-    async def delete(self, strategy: Strategy, namespace: str | None, name: str, options: DeleteOptions) -> WriteResult:
+    async def delete(
+        self, strategy: Strategy, namespace: str | None, name: str, options: DeleteOptions, admit: Admit | None = None
+    ) -> WriteResult:
         """Remove an object, or mark it as being deleted. Raises ApiError.
 
         The first attempt uses the object in the cache, which may be old. If that gives an error or changes nothing, the
@@ -70,6 +72,8 @@ class Deletion:
                     raise errors.not_found(strategy.kind, name)
                 old = strategy.codec.decode(current.value, current.revision)
                 _check_preconditions(strategy, old, options.preconditions)
+                if admit is not None:
+                    admit(None, old)
             except ApiError:
                 if not from_cache:
                     raise

@@ -8,6 +8,8 @@ from typing import TypeAlias
 import msgspec
 import orjson
 
+from ha.controlplane.apiserver.access.control import AccessControl
+from ha.controlplane.apiserver.access.reviews import answer_review
 from ha.controlplane.apiserver.applying import manager_of, names_manager, parse_apply
 from ha.controlplane.apiserver.codec import codec_of
 from ha.controlplane.apiserver.computed import ComputedObjects
@@ -34,7 +36,6 @@ from ha.controlplane.apiserver.proxying import Proxy
 from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.registry import Part, Registry, Transform, WriteResult
 from ha.controlplane.apiserver.representation import Representation, make_representation
-from ha.controlplane.apiserver.reviews import Reviews
 from ha.controlplane.apiserver.routing import Route
 from ha.controlplane.apiserver.strategy import Strategy
 from ha.controlplane.apiserver.subresources import (
@@ -68,13 +69,14 @@ class Handlers:
         health: Health,
         net: Network,
         kubelet_tls: Credentials | None,
+        access: AccessControl,
     ) -> None:
         self._registry = registry
         self._reader = reader
         self._watches = watches
         self._deletion = Deletion(registry)
         self._eviction = Eviction(registry, reader, self._deletion)
-        self._reviews = Reviews(registry)
+        self._access = access
         self._node_proxy = NodeProxy(registry, reader, net, kubelet_tls)
         self._proxy = Proxy(registry, reader, net, kubelet_tls)
         self._computed = ComputedObjects(registry, reader, health, with_tls(net, kubelet_tls))
@@ -122,7 +124,12 @@ class Handlers:
         (body.get("metadata") or {}).pop("managedFields", None)
         manager = manager_of(request, "") if names_manager(request) else None
         result = await self._registry.create(
-            strategy, route.namespace, body, manager=manager, dry_run=_dry_run(request)
+            strategy,
+            route.namespace,
+            body,
+            manager=manager,
+            admit=self._access.admission(request, route),
+            dry_run=_dry_run(request),
         )
         return self._respond(request, strategy, result)
 
@@ -213,7 +220,11 @@ class Handlers:
                     raise
             try:
                 result = await self._registry.create(
-                    strategy, route.namespace, transform({}), dry_run=_dry_run(request)
+                    strategy,
+                    route.namespace,
+                    transform({}),
+                    admit=self._access.admission(request, route),
+                    dry_run=_dry_run(request),
                 )
                 return self._respond(request, strategy, result)
             except ApiError as error:
@@ -235,6 +246,7 @@ class Handlers:
             part=part,
             manager=manager,
             begins_tracking=names_manager(request),
+            admit=self._access.admission(request, route),
             dry_run=_dry_run(request),
         )
         return self._respond(request, strategy, result)
@@ -269,19 +281,19 @@ class Handlers:
 
     async def _post_review(self, request: Request, route: Route) -> Response:
         review = Decoder(request).decode(route.kind, decode_object(request, route.kind))
-        return json_response(request, orjson.dumps(await self._reviews.answer(request, route.kind, review)), 201)
+        return json_response(request, orjson.dumps(await answer_review(self._access, route, review)), 201)
 
     async def _post_token(self, request: Request, route: Route, decoder: Decoder) -> Response:
         assert route.namespace is not None, "ServiceAccounts are namespaced"
         assert route.name is not None, "a subresource has a name"
         body = decoder.decode(TOKEN_REQUEST, decode_object(request, TOKEN_REQUEST))
-        return json_response(
-            request, orjson.dumps(await self._reviews.issue_token(route.namespace, route.name, body)), 201
-        )
+        issued = await self._access.tokens.issue(route.user, route.namespace, route.name, body.get("spec") or {})
+        return json_response(request, orjson.dumps(issued), 201)
 
     async def _delete(self, request: Request, strategy: Strategy, route: Route) -> Response:
         assert route.name is not None, "a delete has a name"
-        result = await self._deletion.delete(strategy, route.namespace, route.name, _delete_options(request))
+        admit = self._access.admission(request, route)
+        result = await self._deletion.delete(strategy, route.namespace, route.name, _delete_options(request), admit)
         if result.deleted and not strategy.returns_deleted:
             return json_response(request, orjson.dumps(_deletion_status(route.kind, route.name, result.uid)))
         return self._respond(request, strategy, result)
@@ -294,7 +306,9 @@ class Handlers:
         for entry in listed.entries:
             namespace, _, name = entry.path.rpartition("/")
             try:
-                await self._deletion.delete(strategy, namespace or None, name, delete)
+                await self._deletion.delete(
+                    strategy, namespace or None, name, delete, self._access.admission(request, route)
+                )
             except ApiError as error:
                 if error.status != 404:
                     raise

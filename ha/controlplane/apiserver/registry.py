@@ -24,7 +24,8 @@ from typing import Literal, TypeAlias
 import msgspec
 import orjson
 
-from ha.controlplane.apiserver.admission import check_images, check_mirror_update
+from ha.controlplane.apiserver.access.pods import account_of, add_credentials
+from ha.controlplane.apiserver.admission import check_images, check_mirror_update, is_mirror
 from ha.controlplane.apiserver.cache import WatchCache
 from ha.controlplane.apiserver.limiting import LIMITED, apply_limits
 from ha.controlplane.apiserver.ownership import Manager, restore_times, track_creation, track_update
@@ -43,6 +44,7 @@ from ha.kube.kinds import (
     POD,
     PRIORITY_CLASS,
     RESOURCE_QUOTA,
+    SERVICE_ACCOUNT,
     STORAGE_CLASS,
     Kind,
     Object,
@@ -52,6 +54,9 @@ from ha.world import Random
 
 Transform: TypeAlias = Callable[[Object], Object]
 """Returns the new object for the current one. Called again if the current one was outdated."""
+
+Admit: TypeAlias = Callable[[Object | None, Object | None], None]
+"""Receives the new and the old object of a valid write. Raises ApiError if the user may not make this change."""
 
 Part: TypeAlias = Literal["main", "status", "all"]
 """What an update may change. ``all`` is for updates that the server itself defines, such as a binding."""
@@ -89,6 +94,7 @@ class _UpdateRequest(msgspec.Struct, frozen=True):
     part: Part
     manager: Manager | None
     begins_tracking: bool
+    admit: Admit | None
 
 
 class _Update(msgspec.Struct, frozen=True):
@@ -115,7 +121,10 @@ class Registry:
         *,
         random: Random,
         wall_clock: Callable[[], float],
+        secure: bool,
     ) -> None:
+        """`secure`: new Pods get credentials. Clients in Pods use them only over TLS."""
+        self._secure = secure
         self.store = store
         self.strategies = strategies
         self.wall_clock = wall_clock
@@ -130,6 +139,7 @@ class Registry:
         obj: Object,
         *,
         manager: Manager | None = None,
+        admit: Admit | None = None,
         dry_run: bool = False,
     ) -> WriteResult:
         """Store a new object, which must match its schema. May change `obj`. The manager, if any, owns its fields.
@@ -143,8 +153,7 @@ class Registry:
         if generate := not meta.get("name") and bool(meta.get("generateName")):
             meta["name"] = self._generate_name(meta["generateName"])
         await self._check_namespace(strategy, namespace, meta.get("name", ""))
-        uid = str(uuid.UUID(int=self.random.getrandbits(128), version=4))
-        meta.update(uid=uid, creationTimestamp=timestamp(self.wall_clock()))
+        meta.update(self.new_metadata())
         for field in ("deletionTimestamp", "deletionGracePeriodSeconds", "generation"):
             meta.pop(field, None)
         if strategy.generation:
@@ -155,9 +164,11 @@ class Registry:
         strategy.default(obj)
         causes = check_metadata(obj, strategy.name_rule) + strategy.validate(obj) + check_images(obj)
         _require_valid(strategy, obj, causes)
-        self._admit(strategy, obj)
+        self._admit(strategy, obj, admit)
         if manager is not None:
             obj = track_creation(obj, strategy.kind, manager, timestamp(self.wall_clock()))
+        await self._add_credentials(strategy, obj)
+        meta = obj["metadata"]
         for _ in range(_GENERATE_ATTEMPTS if generate else 1):
             result = await self._try_create(strategy, obj, dry_run=dry_run)
             if result is not None:
@@ -166,6 +177,17 @@ class Registry:
                 meta["name"] = self._generate_name(meta["generateName"])
                 strategy.default(obj)
         raise errors.already_exists(strategy.kind, meta["name"])
+
+    def new_metadata(self) -> Object:
+        """Return the fields that the server sets in every new object."""
+        uid = str(uuid.UUID(int=self.random.getrandbits(128), version=4))
+        return {"uid": uid, "creationTimestamp": timestamp(self.wall_clock())}
+
+    async def _add_credentials(self, strategy: Strategy, obj: Object) -> None:
+        if self._secure and strategy.kind is POD and not is_mirror(obj):
+            key = SERVICE_ACCOUNT.key(obj["metadata"]["namespace"], account_of(obj))
+            stored, _ = await self.find(self.strategies[SERVICE_ACCOUNT], key)
+            add_credentials(obj, orjson.loads(stored.value) if stored else None)
 
     async def _set_priority(self, pod: Object) -> None:
         """Set the priority of a new Pod from its PriorityClass. Raises ApiError (403)."""
@@ -191,8 +213,10 @@ class Registry:
         stored = [Stored(RESOURCE_QUOTA.prefix + entry.path, entry.raw, entry.revision) for entry in entries]
         return Quotas(self.store, strategy.kind, stored, self.wall_clock())
 
-    def _admit(self, strategy: Strategy, obj: Object) -> None:
+    def _admit(self, strategy: Strategy, obj: Object, admit: Admit | None) -> None:
         """Apply default StorageClass and LimitRanges. Reject a second default PriorityClass. Raises ApiError (403)."""
+        if admit is not None:
+            admit(obj, None)
         if strategy.kind == PERSISTENT_VOLUME_CLAIM:
             set_default_class(obj, self._decode_all(STORAGE_CLASS))
         if strategy.kind == PRIORITY_CLASS:
@@ -245,6 +269,7 @@ class Registry:
         part: Part = "main",
         manager: Manager | None = None,
         begins_tracking: bool = False,
+        admit: Admit | None = None,
         dry_run: bool = False,
     ) -> WriteResult:
         """Replace an object, or a part of it, by the result of `transform`.
@@ -253,7 +278,7 @@ class Registry:
         if the owners of the object are tracked or `begins_tracking` is set. Without a manager, the owners in the result
         are stored.
         """
-        request = _UpdateRequest(transform, part, manager, begins_tracking)
+        request = _UpdateRequest(transform, part, manager, begins_tracking, admit)
         key = strategy.kind.key(namespace, name)
         current, from_cache = (await self.store.get(key), False) if dry_run else await self.find(strategy, key)
         quotas = self._quotas(strategy, namespace)
@@ -311,6 +336,8 @@ class Registry:
         old = codec.decode(before, current.revision)
         new = request.transform(codec.decode(before, current.revision))
         self._prepare_update(strategy, new, old, request.part)
+        if request.admit is not None:
+            request.admit(new, old)
         is_tracked = "managedFields" in old["metadata"] or "managedFields" in new["metadata"]
         if request.manager is not None and (is_tracked or request.begins_tracking):
             new = track_update(new, old, strategy.kind, request.manager, timestamp(self.wall_clock()))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from ha.controlplane.apiserver.access.rules import ANONYMOUS, User
 from ha.kube import errors
 from ha.kube.kinds import NAMESPACE, Kind
 
@@ -37,6 +38,8 @@ class Route:
     subresource: str = ""
     proxied_path: str = ""
     """The path after the subresource ``proxy``, without the first slash."""
+    user: User = ANONYMOUS
+    """Who requests it."""
 
     def require(self, method: str) -> None:
         """Raise ApiError (405) if the path does not support the method."""
@@ -58,7 +61,7 @@ class Router:
         self._kinds = {(k.group, k.version, k.plural): k for k in kinds}
         self._versions = {(k.group, k.version) for k in kinds}
 
-    def resolve(self, path: str) -> Route | None:
+    def resolve(self, path: str, user: User = ANONYMOUS) -> Route | None:
         """Return None for a path outside the API. Raises ApiError (404) if the group has no such resource."""
         match path.strip("/").split("/"):
             case ["api", version, *rest] if rest:
@@ -69,12 +72,12 @@ class Router:
                 return None
         if (group, version) not in self._versions:
             return None
-        route = self._route(group, version, rest)
+        route = self._route(group, version, rest, user)
         if route is None:
             raise errors.no_such_resource()
         return route
 
-    def _route(self, group: str, version: str, rest: list[str]) -> Route | None:
+    def _route(self, group: str, version: str, rest: list[str], user: User) -> Route | None:
         if rest[0] == "namespaces" and len(rest) >= 3 and rest[2] not in NAMESPACE.subresources:
             namespace: str | None = rest[1]
             rest = rest[2:]
@@ -91,4 +94,4 @@ class Router:
             return None
         if subresource and subresource not in kind.subresources:
             return None
-        return Route(kind, namespace, name, subresource, "/".join(rest[3:]))
+        return Route(kind, namespace, name, subresource, "/".join(rest[3:]), user)

@@ -31,8 +31,7 @@ class ServedKinds:
 
     def definitions(self) -> list[Object]:
         """Return all CustomResourceDefinitions in the cache, sorted by name."""
-        codec = self._definitions.strategy.codec
-        return [codec.decode(entry.raw, entry.revision) for entry in self._definitions.scan()]
+        return self._definitions.objects()
 
     def refresh(self) -> None:
         """Serve what the definitions in the cache declare."""

@@ -1,7 +1,11 @@
-"""The HTTP handler of the API server: routing, metrics, and a Status for every error.
+"""The HTTP handler of the API server: routing, access, limits, metrics, and a Status for every error.
 
 A request other than a watch has a timeout of `_REQUEST_TIMEOUT_S`, as upstream. The timeout of the store is much
 shorter.
+
+Above `_IN_FLIGHT_MAX` concurrent requests the server responds with 429. Kubelets, the control plane and all other users
+are counted separately, so a flood of requests cannot take the place of heartbeats and leader elections. As upstream,
+``system:masters`` is exempt. Upstream's priority levels also have queues.
 """
 
 from __future__ import annotations
@@ -12,6 +16,8 @@ from contextlib import suppress
 
 import trio
 
+from ha.controlplane.apiserver.access.control import AccessControl
+from ha.controlplane.apiserver.access.rules import ANONYMOUS, Attributes, User
 from ha.controlplane.apiserver.cache import WatchCache
 from ha.controlplane.apiserver.handlers import Handlers
 from ha.controlplane.apiserver.health import Health
@@ -26,18 +32,20 @@ from ha.controlplane.apiserver.negotiation import (
     negotiate,
 )
 from ha.controlplane.apiserver.node_proxy import PATHS
-from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.routing import Route
 from ha.controlplane.apiserver.served import ServedKinds
 from ha.controlplane.apiserver.store import Store
 from ha.controlplane.apiserver.watching import Watches
 from ha.http import Request, Response, StreamingResponse, Tunnel
 from ha.kube import errors
+from ha.kube.component_access import ADMINISTRATORS
 from ha.kube.errors import ApiError
 from ha.metrics import Histogram, Metrics
 from ha.world import Host
 
 _REQUEST_TIMEOUT_S = 60
+_IN_FLIGHT_MAX = {"read": 400, "write": 200}
+_ELECTED = frozenset({"system:kube-scheduler", "system:kube-controller-manager", "system:cloud-controller-manager"})
 _AGGREGATED = "application/json;g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryList"
 _OPENAPI_PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _OPENAPI_PROTOBUF_OLD = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
@@ -103,7 +111,7 @@ class Server:
         cache: WatchCache,
         watches: Watches,
         served: ServedKinds,
-        reader: Reader,
+        access: AccessControl,
         host: Host,
     ) -> None:
         self._handlers = handlers
@@ -114,21 +122,24 @@ class Server:
         self._host = host
         self._requests = _Requests()
         self._served = served
-        self._reader = reader
+        self._access = access
+        self._in_flight: Counter[tuple[str, str]] = Counter()  # by priority level, and read or write
 
     async def handle(self, request: Request) -> Response | StreamingResponse | Tunnel:
         """Respond to a request. Every exception becomes a response."""
         started_s = trio.current_time()
         labels = _labels(request, None, request.method)
         try:
-            route = await self._resolve(request.path)
+            path = request.path
+            if path.startswith(("/readyz", "/livez", "/healthz")):
+                return self._health.respond(path, request.query)
+            user = await self._access.authenticate(request)
+            route = await self._resolve(path, user)
             if route is None:
-                return self._handle_other(request)
+                await self._access.require(user, Attributes(request.method.lower(), path=path))
+                return self._measure().response() if path == "/metrics" else self._handle_document(request, path)
             verb = _verb(request, route)
             labels = _labels(request, route, verb)
-            route.require(request.method)
-            if verb != "CONNECT":
-                negotiate(request, is_list=verb in _LIST_VERBS)
             response = await self._handle_in_time(request, route, verb)
         except ApiError as error:
             response = error_response(request, error)
@@ -138,37 +149,37 @@ class Server:
         self._requests.observe(labels, response.status, trio.current_time() - started_s)
         return response
 
-    async def _resolve(self, path: str) -> Route | None:
+    async def _resolve(self, path: str, user: User) -> Route | None:
         """Return the route of a path. Another server may have served an unknown resource just now."""
         self._served.refresh()
         with suppress(ApiError):
-            route = self._served.router.resolve(path)
+            route = self._served.router.resolve(path, user)
             if route is not None or not path.startswith(("/apis", "/openapi")):
                 return route
-        if self._health.store_serves:
-            with suppress(ApiError):
-                await self._reader.catch_up()
+        if user is ANONYMOUS:
+            return None
+        with suppress(ApiError):
+            await self._access.catch_up()
         self._served.refresh()
-        return self._served.router.resolve(path)
+        return self._served.router.resolve(path, user)
 
     async def _handle_in_time(self, request: Request, route: Route, verb: str) -> Response | StreamingResponse | Tunnel:
-        in_flight = self._requests.in_flight
-        in_flight[verb] += 1
+        level, mode = _priority_level(route.user), "read" if request.method == "GET" else "write"
+        if level != "exempt" and self._in_flight[level, mode] >= _IN_FLIGHT_MAX[mode]:
+            raise errors.too_many_requests("Too many requests, please try again later.")
+        self._in_flight[level, mode] += 1
+        self._requests.in_flight[verb] += 1
         try:
             with trio.move_on_after(_REQUEST_TIMEOUT_S):
+                await self._access.authorize(request, route, verb)
+                route.require(request.method)
+                if verb != "CONNECT":
+                    negotiate(request, is_list=verb in _LIST_VERBS)
                 return await self._handlers.handle(request, route, verb)
         finally:
-            in_flight[verb] -= 1
+            self._in_flight[level, mode] -= 1
+            self._requests.in_flight[verb] -= 1
         raise errors.store_timeout(f"request did not complete within the allotted {_REQUEST_TIMEOUT_S}s")
-
-    def _handle_other(self, request: Request) -> Response:
-        """Respond to health checks, and to requests for metrics and documents."""
-        path = request.path
-        if path.startswith(("/readyz", "/livez", "/healthz")):
-            return self._health.respond(path, request.query)
-        if path == "/metrics":
-            return self._measure().response()
-        return self._handle_document(request, path)
 
     def _handle_document(self, request: Request, path: str) -> Response:
         """Respond with a document of discovery or OpenAPI."""
@@ -199,6 +210,12 @@ class Server:
         metrics.counter("apiserver_watch_cache_restarts_total", self._cache.restarts)
         metrics.gauge("apiserver_store_serves", self._health.store_serves)
         return metrics
+
+
+def _priority_level(user: User) -> str:
+    if ADMINISTRATORS in user.groups:
+        return "exempt"
+    return "control-plane" if user.name in _ELECTED else "nodes" if user.node else "others"
 
 
 def _verb(request: Request, route: Route) -> str:

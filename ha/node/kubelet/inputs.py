@@ -1,7 +1,8 @@
 """What a container gets from the API: environment variables and volumes.
 
 Volumes are directories on the kubelet's disk. A file of a ConfigMap or Secret has the content that the object had when
-the container started.
+the container started. A volume with a token is written once, and again before the token expires. So it does not keep
+a container from restarting while the API is unavailable.
 """
 
 from __future__ import annotations
@@ -15,13 +16,18 @@ from typing import TypeAlias
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, SECRET, Kind, Object
 from ha.kube.quantity import parse_quantity
+from ha.kube.tokens import LIFETIME_S, claims_of
 from ha.world import Host, Mount
 
 Read: TypeAlias = Callable[[Kind, str, str], Awaitable[Object]]
 """Reads an object from the API by kind, namespace and name. Raises ApiError, HttpError."""
 FindClaim: TypeAlias = Callable[[str, str], Awaitable[str]]
 """Returns the directory of a volume claim by namespace and name. Raises InputError, ApiError, HttpError, OSError."""
+CreateToken: TypeAlias = Callable[[str, str, Object], Awaitable[str]]
+"""See `ha.kube.client.KubeClient.create_token`."""
 
+_RENEWAL_SHARE = 0.8
+"""The part of its lifetime after which a token is replaced, as upstream."""
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _REFERENCE = re.compile(r"\$\$|\$\(([-._a-zA-Z0-9]+)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.+)'\]")
@@ -40,7 +46,17 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
 class Inputs:
     """The inputs of the containers of one pod."""
 
-    def __init__(self, pod: Object, read: Read, find_claim: FindClaim, *, host: Host, pod_ip: str) -> None:
+    def __init__(
+        self,
+        pod: Object,
+        read: Read,
+        find_claim: FindClaim,
+        *,
+        host: Host,
+        pod_ip: str,
+        create_token: CreateToken | None = None,
+    ) -> None:
+        self._create_token = create_token
         self._pod, self._read, self._find_claim, self._host, self._pod_ip = pod, read, find_claim, host, pod_ip
         self._namespace: str = pod["metadata"]["namespace"]
 
@@ -151,27 +167,34 @@ class Inputs:
                 if sub_path.startswith("/") or ".." in sub_path.split("/"):
                     raise InputError(f"subPath {sub_path!r} must be a relative path without '..'")
                 source += f"/{sub_path}"
-            mounts.append(Mount(self._host.process, source, mount["mountPath"], bool(mount.get("readOnly"))))
+            read_only = bool(mount.get("readOnly") or token_paths(volumes[name]))
+            mounts.append(Mount(self._host.process, source, mount["mountPath"], read_only))
         return mounts
 
     async def _prepare(self, volume: Object) -> str:
         """Write the files of a volume. Returns its path on the kubelet's disk."""
-        directory = f"{directory_of(self._pod['metadata']['uid'])}/volumes/{volume['name']}"
         if "persistentVolumeClaim" in volume:
             return await self._find_claim(self._namespace, volume["persistentVolumeClaim"]["claimName"])
         if "hostPath" in volume:
             return _host_directory(volume["hostPath"])
-        if "emptyDir" in volume:
-            return directory
-        files = await self._files(volume)
-        for path, data in files.items():
-            await self._host.disk.replace(f"{directory}/{path}", data)
-        return directory
+        if "emptyDir" not in volume and not self._read_tokens(volume):
+            await self._write(volume)
+        return self._directory(volume)
+
+    def _directory(self, volume: Object) -> str:
+        return f"{directory_of(self._pod['metadata']['uid'])}/volumes/{volume['name']}"
+
+    async def _write(self, volume: Object) -> None:
+        for path, data in (await self._files(volume)).items():
+            await self._host.disk.replace(f"{self._directory(volume)}/{path}", data)
 
     async def _files(self, source: Object) -> dict[str, bytes]:
         """The files of a volume, or of one source of a projected volume."""
-        if "projected" in source:
-            parts = [await self._files(part) for part in source["projected"].get("sources") or []]
+        if "serviceAccountToken" in source:
+            return {source["serviceAccountToken"]["path"]: await self._request_token(source["serviceAccountToken"])}
+        if "projected" in source:  # tokens last: they show that the volume is complete
+            sources = sorted(source["projected"].get("sources") or [], key=lambda part: "serviceAccountToken" in part)
+            parts = [await self._files(part) for part in sources]
             return {path: data for part in parts for path, data in part.items()}
         if "downwardAPI" in source:
             items: Sequence[Object] = source["downwardAPI"].get("items") or []
@@ -183,6 +206,46 @@ class Inputs:
                 return {item["path"]: values[item["key"]] for item in items if item["key"] in values}
         kinds = ", ".join(sorted(source.keys() - {"name"}))
         raise InputError(f"volumes of type {kinds} are not supported; available: {_VOLUMES}")
+
+    # --- tokens
+
+    async def renew_tokens(self) -> None:
+        """Write the volumes again whose tokens expire soon. Raises InputError, ApiError, HttpError, OSError."""
+        for volume in self._pod["spec"].get("volumes") or []:
+            if any(_is_due(token, self._host.wall_clock()) for token in self._read_tokens(volume)):
+                await self._write(volume)
+
+    def _read_tokens(self, volume: Object) -> list[bytes]:
+        """The tokens in a volume, or none if one is missing."""
+        try:
+            return [self._host.disk.read(f"{self._directory(volume)}/{path}") for path in token_paths(volume)]
+        except FileNotFoundError:
+            return []
+
+    async def _request_token(self, projection: Object) -> bytes:
+        if self._create_token is None:
+            raise InputError("no token: this kubelet has no API server")
+        meta = self._pod["metadata"]
+        spec = {
+            "audiences": [projection["audience"]] if projection.get("audience") else [],
+            "expirationSeconds": projection.get("expirationSeconds", LIFETIME_S),
+            "boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": meta["name"], "uid": meta["uid"]},
+        }
+        return (await self._create_token(self._field("spec.serviceAccountName"), self._namespace, spec)).encode()
+
+
+def token_paths(volume: Object) -> list[str]:
+    """The files of a volume that contain a token."""
+    sources = (volume.get("projected") or {}).get("sources") or []
+    return [source["serviceAccountToken"].get("path", "") for source in sources if "serviceAccountToken" in source]
+
+
+def _is_due(token: bytes, now_s: float) -> bool:
+    try:
+        claims = claims_of(token.decode())
+        return bool(now_s - claims["iat"] >= _RENEWAL_SHARE * (claims["exp"] - claims["iat"]))
+    except (KeyError, TypeError, ValueError):  # the file is damaged
+        return True
 
 
 def directory_of(uid: str) -> str:

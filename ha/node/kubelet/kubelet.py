@@ -177,6 +177,7 @@ class Kubelet:
             find_claim=self._find_claim,
             names=self._api.names if self._api is not None else None,
             config=self._config,
+            create_token=self._api.client.create_token if self._api is not None else None,
         )
         self._workers[worker.uid] = worker
         if pod["metadata"].get("deletionTimestamp"):

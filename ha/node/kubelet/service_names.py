@@ -59,10 +59,14 @@ class ServiceNames:
         """The variables of the Services in a pod's namespace, and of the API server."""
         visible = pod["metadata"]["namespace"] if pod["spec"].get("enableServiceLinks", True) else ""
         return service_variables(
-            service
+            self._with_actual_ports(service)
             for (namespace, name), service in sorted(self._services.objects.items())
             if namespace == visible or (namespace, name) == ("default", "kubernetes")
         )
+
+    def _with_actual_ports(self, service: Object) -> Object:
+        ports = [{**port, "port": self._host.actual_port(port["port"])} for port in service["spec"].get("ports") or []]
+        return {**service, "spec": {**service["spec"], "ports": ports}}
 
     def _on_change(self, _old: Object | None, _new: Object | None) -> None:
         self._changed.set()

@@ -26,9 +26,20 @@ from ha.kube.meta import object_key
 from ha.kube.workqueue import Key
 from ha.node.container.programs import is_stand_in
 from ha.node.images import UnknownImageError, command_line
+from ha.node.kubelet.backoff import RestartBackoff
 from ha.node.kubelet.config import Config
 from ha.node.kubelet.container_handlers import HandlerError, parse_handler
-from ha.node.kubelet.inputs import FindClaim, InputError, Inputs, Read, directory_of, expand, host_name
+from ha.node.kubelet.inputs import (
+    CreateToken,
+    FindClaim,
+    InputError,
+    Inputs,
+    Read,
+    directory_of,
+    expand,
+    host_name,
+    token_paths,
+)
 from ha.node.kubelet.pods import (
     ImagePullError,
     component_of,
@@ -54,36 +65,9 @@ NO_COMMANDS = (
     "the images nginx, agnhost and pause work"
 )
 _CONTAINER = "ha.node.container:serve"
+_TOKEN_CHECK_S = 30.0
 _START_RETRY_S = 1.0
 """Minimum delay before a container that failed to start is tried again."""
-
-
-@dataclass(slots=True)
-class RestartBackoff:
-    """Delays the restarts of one container (``CrashLoopBackOff``). Times are seconds on one clock.
-
-    The first restart is immediate. Each further delay doubles, from `base_s` up to `max_s`. A container that ran for
-    twice `max_s` (upstream: 10 minutes) starts over.
-    """
-
-    base_s: float
-    max_s: float
-    delay_s: float = 0.0
-    """The delay before the next start, measured from the last exit."""
-    _restarts: int = 0
-    _last_id: str = ""
-
-    def record_exit(self, container_id: str, ran_s: float) -> bool:
-        """Update the delay after an attempt that ran for `ran_s`. Return False if the attempt was already recorded."""
-        if container_id == self._last_id:
-            return False
-        self._last_id = container_id
-        if ran_s >= 2 * self.max_s:
-            self._restarts = 0
-        exponent = min(self._restarts - 1, 32)
-        self.delay_s = 0.0 if self._restarts == 0 else min(self.base_s * 2.0**exponent, self.max_s)
-        self._restarts += 1
-        return True
 
 
 @dataclass(slots=True)
@@ -118,6 +102,7 @@ class PodWorker:
         find_claim: FindClaim,
         names: ServiceNames | None,
         config: Config,
+        create_token: CreateToken | None = None,
     ) -> None:
         self.pod = pod
         self.uid: str = pod["metadata"]["uid"]
@@ -131,6 +116,7 @@ class PodWorker:
         self._read = read
         self._events = events
         self._find_claim = find_claim
+        self._create_token = create_token
         self._names = names
         self._config = config
         self._confirm_deletion = False
@@ -159,6 +145,8 @@ class PodWorker:
         """Run the pod. Returns after it was stopped and cleaned up."""
         await self._runtime.run_pod_sandbox(sandbox_of(self.pod))
         async with trio.open_nursery() as nursery:
+            if any(map(token_paths, self.pod["spec"].get("volumes") or [])):
+                nursery.start_soon(self._renew_tokens)
             while True:
                 self._changed = trio.Event()
                 if self.stopping:
@@ -337,7 +325,7 @@ class PodWorker:
         if not self._config.run_commands and (has_commands(container) or not is_stand_in(argv)):
             raise InputError(NO_COMMANDS)
         pod_ip = self._runtime.assign_address(self.uid)
-        inputs = Inputs(self.pod, self._read, self._find_claim, host=self._host, pod_ip=pod_ip)
+        inputs = self._inputs()
         mounts, services = await inputs.mounts(container), {}
         if self._names is not None:
             mounts = [*await self._names.mounts(self.pod, host_name(self.pod), pod_ip), *mounts]
@@ -353,6 +341,20 @@ class PodWorker:
             terminal=bool(container.get("tty")),
         )
         return msgspec.json.encode(config)
+
+    def _inputs(self) -> Inputs:
+        ip = self._runtime.pod_sandbox_ip(self.uid)
+        return Inputs(
+            self.pod, self._read, self._find_claim, host=self._host, pod_ip=ip, create_token=self._create_token
+        )
+
+    async def _renew_tokens(self) -> None:
+        while self._last_status.get("phase") not in ("Succeeded", "Failed"):
+            try:
+                await self._inputs().renew_tokens()
+            except (ApiError, HttpError, InputError, OSError, KeyError, ValueError) as error:
+                self._host.log("token not renewed, retrying", pod=self.pod["metadata"]["name"], error=str(error))
+            await trio.sleep(_TOKEN_CHECK_S)
 
     def _start_failed(self, state: _ContainerState, reason: str, message: str) -> bool:
         if state.start_error != (reason, message):

@@ -31,7 +31,7 @@ from ha.world import (
 from ha.world.log_format import log_line
 from ha.world.real import node_sockets
 from ha.world.real.container import RealContainer
-from ha.world.real.network import shared_subnet
+from ha.world.real.network import actual_port, shared_subnet
 from ha.world.real.resource_usage import measure_process, measure_processes
 from ha.world.real.system_info import read_system_info
 from ha.world.real.zygote.client import ZygoteClient
@@ -97,6 +97,12 @@ class RealHost:
     @property
     def system(self) -> SystemInfo:
         return read_system_info(self.node)
+
+    def secret_bytes(self, count: int) -> bytes:
+        return os.urandom(count)
+
+    def actual_port(self, port: int) -> int:
+        return actual_port(port)
 
     def wall_clock(self) -> float:
         return time.time() + self.clock.offset_s()

@@ -75,6 +75,12 @@ class SimHost:
             memory_bytes=16 * 2**30,
         )
 
+    def secret_bytes(self, count: int) -> bytes:
+        return self.random.randbytes(count)
+
+    def actual_port(self, port: int) -> int:
+        return port
+
     def wall_clock(self) -> float:
         return EPOCH_S + trio.current_time() + self._clock.offset_s
 

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-import orjson
 import pytest
 
 from ha.kube.jsonpath import JsonPath
@@ -145,6 +144,7 @@ async def test_a_certificate_is_approved_through_its_subresource(api: Api) -> No
 
 
 async def test_what_the_cluster_does_not_enforce_causes_a_warning(api: Api) -> None:
-    response = await api.request("POST", ROLE.path("default"), valid(ROLE))
-    assert orjson.loads(response.body)["rules"] == valid(ROLE)["rules"]
-    assert "RBAC" in response.headers["warning"]
+    kind = VALIDATING_WEBHOOK_CONFIGURATION
+    response = await api.request("POST", kind.path(), valid(kind))
+    assert response.status == 201
+    assert "webhook" in response.headers["warning"]

@@ -14,8 +14,7 @@ import yaml
 from ha.controlplane.apiserver.codec import codec_of
 from ha.etcd.api import PutRequest
 from ha.etcd.commands import encode
-from ha.etcd.machine import EtcdMachine
-from ha.kube.kinds import kind_of
+from ha.kube.kinds import ENDPOINT_SLICE, kind_of
 from ha.kube.meta import parse_time
 from tests.fakes.apiserver import Api, api_server
 from tests.fakes.world import FakeWorld
@@ -30,13 +29,13 @@ REVISIONS = {"resourceVersion", "continue"}
 @pytest.fixture
 async def api(world: FakeWorld) -> AsyncIterator[Api]:
     """An API server with the recorded objects, at the time of the recording."""
-    machine = EtcdMachine()
-    for obj in RECORDING["objects"]:
-        kind, meta = kind_of(obj), obj["metadata"]
-        key = kind.key(meta.get("namespace"), meta["name"]).encode()
-        machine.apply(0, encode(PutRequest(key, codec_of(kind).encode(obj))))
     world.skew("cp-1", parse_time(RECORDING["time"]) - world.host("cp-1").wall_clock())
-    async with api_server(world, machine=machine) as api:
+    async with api_server(world) as api:
+        await api.delete(ENDPOINT_SLICE.path("default"))  # not in the recording
+        for obj in RECORDING["objects"]:
+            kind, meta = kind_of(obj), obj["metadata"]
+            key = kind.key(meta.get("namespace"), meta["name"]).encode()
+            api.etcd.machine.apply(0, encode(PutRequest(key, codec_of(kind).encode(obj))))
         yield api
 
 

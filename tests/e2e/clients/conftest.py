@@ -16,6 +16,7 @@ from uuid import uuid4
 import pytest
 
 from tests.e2e.cli.ha import ha, wait_gone
+from tests.fakes.apiserver import DENIAL
 from tests.fakes.crontabs import crontab, definition
 
 RECENT = Path(__file__).parents[3] / ".clients"
@@ -29,6 +30,9 @@ def kubeconfig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     try:
         assert done.returncode == 0, done.stderr
         yield home / ".local/state/ha/single-node/kubeconfig"
+        logs = [log.read_text(errors="replace") for log in home.rglob("*.log") if "_" not in log.name]  # not of Pods
+        assert logs
+        assert DENIAL.findall("\n".join(logs)) == []
     finally:
         ha("down", "--all", home=home)
     assert wait_gone(home, within_s=2) == []

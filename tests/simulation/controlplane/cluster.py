@@ -7,13 +7,14 @@ from functools import partial
 from typing import Any
 
 import trio
+from msgspec.structs import replace
 
 from ha.controlplane import cloud_controller_manager, controller_manager, scheduler
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import DEPLOYMENT, LEASE, NODE, POD, REPLICA_SET, Kind, Object
 from ha.node import kubelet
-from ha.world import Address
+from ha.world import Address, Authority, Credentials, Identity, with_tls
 from tests.fakes.apiserver import Api
 from tests.fakes.world import FakeWorld
 
@@ -21,33 +22,44 @@ Program = Callable[..., Any]
 
 
 class Cluster:
-    """One API server on the node "api". The test adds nodes, schedulers and controller-managers."""
+    """One API server on the node "api". The test adds nodes, schedulers and controller-managers.
 
-    def __init__(self, world: FakeWorld, api: Api) -> None:
+    These have the identities of a real cluster. The test itself needs no certificate, and Pods get no tokens.
+    """
+
+    def __init__(self, world: FakeWorld, api: Api, authority: Authority) -> None:
+        self._authority = authority
         self.world = world
         self.api = api
         self.server = f"{world.address('api')}:6443"
-        host = world.host("tester")
-        self.client = KubeClient(host.net, Address.parse(self.server), user_agent="test", timeout_s=5.0)
+        net = with_tls(world.host("tester").net, self.credentials("tester", "tester").anonymous())
+        self.client = KubeClient(net, Address.parse(self.server), user_agent="test", timeout_s=5.0)
+
+    def credentials(self, node: str, user: str, *groups: str) -> Credentials:
+        return self._authority.issue(f"{node}.{user}", Identity(f"system:{user}", groups), [self.world.address(node)])
 
     async def start_scheduler(self, node: str = "cp", **settings: float) -> None:
-        config = scheduler.Config(name=node, api_server=self.server, **settings)
+        tls = self.credentials(node, "kube-scheduler")
+        config = scheduler.Config(name=node, api_server=self.server, tls=tls, **settings)
         await self.world.start(node, _logging_crashes(scheduler.serve, config), process="kube-scheduler")
 
     async def start_controllers(self, node: str = "cp", **settings: float) -> None:
-        config = controller_manager.Config(name=node, api_server=self.server, **settings)
+        tls = self.credentials(node, "kube-controller-manager")
+        config = controller_manager.Config(name=node, api_server=self.server, tls=tls, **settings)
         await self.world.start(
             node, _logging_crashes(controller_manager.serve, config), process="kube-controller-manager"
         )
 
     async def start_cloud(self, config: cloud_controller_manager.Config) -> None:
+        config = replace(config, tls=self.credentials(config.name, "cloud-controller-manager"))
         serve = _logging_crashes(cloud_controller_manager.serve, config)
         await self.world.start(config.name, serve, process="cloud-controller-manager")
 
     async def boot(self, *nodes: str, **settings: Any) -> None:
         """Start a kubelet on each node and wait until they are registered."""
         for node in nodes:
-            config = kubelet.Config(node_name=node, api_server=self.server, **settings)
+            tls = self.credentials(node, f"node:{node}", "system:nodes")
+            config = kubelet.Config(node_name=node, api_server=self.server, tls=tls, **settings)
             await self.world.start(node, partial(kubelet.serve, config=config), process="kubelet")
         await self.until(lambda: self._registered(nodes))
 

@@ -11,14 +11,16 @@ from typing import Any
 import msgspec
 import trio
 
+from ha.cluster.certificates import issue_certificates
 from ha.cluster.plan import plan
 from ha.http import HttpError
 from ha.kube.client import KubeClient
 from ha.kube.conditions import condition_status
 from ha.kube.errors import ApiError
-from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, LEASE, NODE, POD, SERVICE, Object
+from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, LEASE, NODE, POD, Object
 from ha.spec import NodeGroup, Topology
 from ha.spec.timings import FAST
+from ha.world import with_tls
 from tests.fakes.world import FakeWorld
 from tests.simulation.controlplane.cluster import deployment
 
@@ -33,8 +35,10 @@ class StackedCluster:
     def __init__(self, world: FakeWorld) -> None:
         addresses = {name: world.address(name) for name in TOPOLOGY.node_roles}
         self.world = world
-        self.plan = plan(TOPOLOGY, addresses, cluster_token="test")
-        self.client = KubeClient(world.host("tester").net, self.plan.endpoint, user_agent="test", timeout_s=1.0)
+        self.plan = plan(TOPOLOGY, addresses, cluster_token="test", certificates=issue_certificates(world, TOPOLOGY))
+        self.admin = self.plan.certificates.admin[self.plan.endpoint.port]
+        net = with_tls(world.host("tester").net, self.admin)
+        self.client = KubeClient(net, self.plan.endpoint, user_agent="test", timeout_s=1.0)
 
     async def boot(self, *names: str) -> None:
         for name in names:
@@ -63,9 +67,9 @@ class StackedCluster:
                 await trio.sleep(0.05)
 
     async def booted(self) -> bool:
-        """Whether all nodes are ready and the API servers have created the system objects."""
-        await self.client.get(SERVICE, "kubernetes", "default")
-        return await self.nodes_ready()
+        """Whether all nodes are ready and the load balancer has found all API servers ready."""
+        up = {fields["backend"] for *_, fields in self.world.logs if fields.get("after") == "up"}
+        return up == self.plan.api_servers.keys() and await self.nodes_ready()
 
     async def nodes_ready(self) -> bool:
         nodes = (await self.client.list(NODE)).items

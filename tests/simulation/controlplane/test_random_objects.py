@@ -20,10 +20,13 @@ OBJECTS_PER_KIND = 15
 async def test_components_survive_random_objects(cluster: Cluster, seed: int) -> None:
     """A component that raises fails the test."""
     await cluster.boot("worker-1", "worker-2")
+    tls = partial(cluster.credentials, "cp")
     configs = {
-        scheduler.serve: scheduler.Config(name="cp", api_server=cluster.server),
-        controller_manager.serve: controller_manager.Config(name="cp", api_server=cluster.server),
-        proxy.serve: proxy.Config(node_name="cp", api_server=cluster.server),
+        scheduler.serve: scheduler.Config(name="cp", api_server=cluster.server, tls=tls("kube-scheduler")),
+        controller_manager.serve: controller_manager.Config(
+            name="cp", api_server=cluster.server, tls=tls("kube-controller-manager")
+        ),
+        proxy.serve: proxy.Config(node_name="cp", api_server=cluster.server, tls=tls("kube-proxy")),
     }
     for serve, config in configs.items():
         await cluster.world.start("cp", partial(serve, config=config), process=serve.__module__)

@@ -15,7 +15,7 @@ from ha.http import ConnectionLost
 from ha.kube.client import KubeClient, WatchEvent
 from ha.kube.events import EventRecorder
 from ha.kube.kinds import DEPLOYMENT, POD, REPLICA_SET, Kind, Object
-from ha.world import Address
+from ha.world import Address, with_tls
 from tests.simulation.controlplane.cluster import Cluster, deployment, pod
 
 
@@ -69,7 +69,8 @@ class SlowClient(KubeClient):
 
 async def lead_controllers(cluster: Cluster, nursery: trio.Nursery, make: type[KubeClient] = LaggingClient) -> None:
     host = cluster.world.host("cp")
-    client = make(host.net, Address.parse(cluster.server), user_agent="test", timeout_s=2.0)
+    net = with_tls(host.net, cluster.credentials("cp", "kube-controller-manager"))
+    client = make(net, Address.parse(cluster.server), user_agent="test", timeout_s=2.0)
     manager = make_manager(
         client,
         EventRecorder(client, "test", host=host),
@@ -132,7 +133,8 @@ async def test_a_generation_is_observed_only_after_its_rollout_began(cluster: Cl
 async def test_lost_bindings_are_retried_and_use_no_capacity(cluster: Cluster, nursery: trio.Nursery) -> None:
     await cluster.boot("n1", cpu="2")
     host = cluster.world.host("cp")
-    client = LossyClient(host.net, Address.parse(cluster.server), user_agent="test", timeout_s=2.0)
+    net = with_tls(host.net, cluster.credentials("cp", "kube-scheduler"))
+    client = LossyClient(net, Address.parse(cluster.server), user_agent="test", timeout_s=2.0)
     scheduler = Scheduler(client, EventRecorder(client, "test", host=host), host=host)
     nursery.start_soon(scheduler.run)
     nursery.start_soon(scheduler.lead)

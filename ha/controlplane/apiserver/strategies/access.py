@@ -1,8 +1,4 @@
-"""RBAC, and requests for certificates.
-
-The server stores roles and bindings, but does not enforce them, so every write of one has a warning. Nothing signs
-certificates.
-"""
+"""Roles, their bindings, and requests for certificates."""
 
 from __future__ import annotations
 
@@ -21,15 +17,17 @@ from ha.kube.kinds import (
     Kind,
     Object,
 )
+from ha.kube.selectors import SelectorError, from_label_selector
 
 _GROUP = "rbac.authorization.k8s.io"
 _SUBJECTS = ("ServiceAccount", "User", "Group")
-_NOT_ENFORCED = "this cluster does not enforce RBAC: every client may do everything"
 
 
 def roles() -> list[Strategy]:
     return [
-        Strategy(kind=kind, name_rule="path-segment", validate=partial(_validate_role, kind), warn=_warn)
+        Strategy(
+            kind=kind, name_rule="path-segment", validate=partial(_validate_role, kind), allow_create_on_update=True
+        )
         for kind in (ROLE, CLUSTER_ROLE)
     ]
 
@@ -42,18 +40,28 @@ def role_bindings() -> list[Strategy]:
             default=_default_binding,
             validate=partial(_validate_binding, kind),
             validate_update=_validate_binding_update,
-            warn=_warn,
+            allow_create_on_update=True,
         )
         for kind in (ROLE_BINDING, CLUSTER_ROLE_BINDING)
     ]
 
 
-def _warn(_obj: Object) -> list[str]:
-    return [_NOT_ENFORCED]
-
-
 def _validate_role(kind: Kind, role: Object) -> list[Cause]:
-    return [cause for i, rule in enumerate(role.get("rules") or []) for cause in _check_rule(kind, rule, f"rules[{i}]")]
+    causes = [
+        cause for i, rule in enumerate(role.get("rules") or []) for cause in _check_rule(kind, rule, f"rules[{i}]")
+    ]
+    return [*causes, *_check_aggregation(role["aggregationRule"])] if "aggregationRule" in role else causes
+
+
+def _check_aggregation(rule: Object) -> Iterator[Cause]:
+    path, selectors = "aggregationRule.clusterRoleSelectors", rule.get("clusterRoleSelectors", ())
+    if not selectors:
+        yield Cause.required(path, "at least one clusterRoleSelector required if aggregationRule is non-nil")
+    for i, selector in enumerate(selectors):
+        try:
+            from_label_selector(selector)
+        except SelectorError as error:
+            yield Cause.invalid(f"{path}[{i}]", selector, str(error))
 
 
 def _check_rule(kind: Kind, rule: Object, path: str) -> Iterator[Cause]:

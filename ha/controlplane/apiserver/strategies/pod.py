@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import math
 
+from ha.controlplane.apiserver.access.pods import keep_credentials
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_name
 from ha.kube.errors import Cause
@@ -52,6 +53,7 @@ def pods(eviction_toleration_s: float) -> Strategy:
 
     def prepare_for_update(new: Object, old: Object) -> None:
         _tolerate_unready_nodes(new["spec"], seconds)
+        keep_credentials(new, old)
         for field in ("priority", "preemptionPolicy"):
             if field in old["spec"]:
                 new["spec"].setdefault(field, old["spec"][field])
@@ -191,6 +193,8 @@ def check_pod_spec(spec: Object, path: str) -> list[Cause]:
         causes.append(Cause.invalid(f"{path}.terminationGracePeriodSeconds", value, text))
     if node := spec.get("nodeName"):
         causes += check_name(f"{path}.nodeName", node, "subdomain")
+    for i, volume in enumerate(spec.get("volumes") or []):  # the name becomes a path on the node
+        causes += check_name(f"{path}.volumes[{i}].name", volume.get("name", ""), "label")
     for i, toleration in enumerate(spec.get("tolerations") or []):
         causes += _check_toleration(toleration, f"{path}.tolerations[{i}]")
     return causes

@@ -1,11 +1,12 @@
 """Health checks, metrics and discovery."""
 
 import re
+from collections import Counter
 
 import orjson
 import trio
 
-from ha.kube.kinds import KINDS
+from ha.kube.kinds import KINDS, SELF_SUBJECT_REVIEW
 from ha.metrics import parse
 from tests.fakes.apiserver import CONFIGMAPS, Api, api_server, configmap
 from tests.fakes.world import FakeWorld
@@ -158,3 +159,21 @@ async def test_kubectl_1_20_reads_an_openapi_document_without_schemas(api: Api) 
     assert (response.status, response.body[:5]) == (200, b"\n\x032.0")
     assert response.headers["content-type"] == accept.replace("@", "."), "Go cannot parse a media type with an @"
     assert (await api.get("/openapi/v2"))["swagger"] == "2.0"
+
+
+async def test_a_flood_gets_429_and_leaves_room_for_the_control_plane(api: Api) -> None:
+    statuses: Counter[tuple[str, int]] = Counter()
+
+    async def review(user: str) -> None:
+        response = await api.with_headers({"impersonate-user": user}).request("POST", SELF_SUBJECT_REVIEW.path(), {})
+        assert ("retry-after" in response.headers) == (response.status == 429)
+        statuses[user, response.status] += 1
+
+    api.etcd.silent = True
+    async with trio.open_nursery() as nursery:
+        for _ in range(205):
+            nursery.start_soon(review, "ann")
+        await trio.sleep(0.5)
+        await review("system:kube-scheduler")
+    await review("bob")
+    assert statuses == {("ann", 201): 200, ("ann", 429): 5, ("system:kube-scheduler", 201): 1, ("bob", 201): 1}

@@ -3,8 +3,10 @@
 from collections.abc import AsyncIterator
 
 import pytest
+import trio
 
 from ha.etcd.machine import EtcdMachine
+from ha.kube.kinds import ROLE_BINDING, SERVICE_ACCOUNT
 from tests.fakes.apiserver import CONFIGMAPS, PODS, Api, api_server, configmap, pod
 from tests.fakes.world import FakeWorld
 
@@ -94,3 +96,24 @@ async def test_a_consistent_list_does_not_wait_forever_for_the_cache(current: Ap
     await stall(stale)
     await current.post(CONFIGMAPS, configmap("a"))
     assert [i["metadata"]["name"] for i in (await stale.get(CONFIGMAPS))["items"]] == ["a"]
+
+
+async def test_a_new_token_and_a_new_binding_work_at_once(current: Api, stale: Api) -> None:
+    async def get_while_catching_up(path: str) -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(stale.with_headers({"authorization": f"Bearer {token}"}).get, path)
+            await trio.sleep(1)
+            stale.etcd.watches_stalled = False
+            stale.etcd.drop_watches()
+
+    await stall(stale)
+    await current.post(SERVICE_ACCOUNT.path("default"), {"metadata": {"name": "a"}})
+    token = (await current.post(SERVICE_ACCOUNT.path("default", "a", "token"), {}))["status"]["token"]
+    await get_while_catching_up("/api")
+    await stall(stale)
+    binding = {
+        "roleRef": {"kind": "ClusterRole", "name": "view"},
+        "subjects": [{"kind": "ServiceAccount", "name": "a"}],
+    }
+    await current.post(ROLE_BINDING.path("default"), {"metadata": {"name": "a"}, **binding})
+    await get_while_catching_up(PODS)

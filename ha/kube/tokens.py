@@ -1,0 +1,19 @@
+"""What API server and kubelet share about the tokens of ServiceAccounts."""
+
+from __future__ import annotations
+
+from base64 import urlsafe_b64decode
+
+import orjson
+
+from ha.kube.kinds import Object
+
+LIFETIME_S = 3600
+"""Unless a request names another."""
+
+
+def claims_of(token: str) -> Object:
+    """Return the claims of a JSON Web Token without verifying it. Raises ValueError."""
+    _, payload, _ = token.split(".")
+    claims: Object = orjson.loads(urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
+    return claims

@@ -1,0 +1,33 @@
+"""The delay before a container restarts. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(slots=True)
+class RestartBackoff:
+    """Delays the restarts of one container (``CrashLoopBackOff``). Times are seconds on one clock.
+
+    The first restart is immediate. Each further delay doubles, from `base_s` up to `max_s`. A container that ran for
+    twice `max_s` (upstream: 10 minutes) starts over.
+    """
+
+    base_s: float
+    max_s: float
+    delay_s: float = 0.0
+    """The delay before the next start, measured from the last exit."""
+    _restarts: int = 0
+    _last_id: str = ""
+
+    def record_exit(self, container_id: str, ran_s: float) -> bool:
+        """Update the delay after an attempt that ran for `ran_s`. Return False if the attempt was already recorded."""
+        if container_id == self._last_id:
+            return False
+        self._last_id = container_id
+        if ran_s >= 2 * self.max_s:
+            self._restarts = 0
+        exponent = min(self._restarts - 1, 32)
+        self.delay_s = 0.0 if self._restarts == 0 else min(self.base_s * 2.0**exponent, self.max_s)
+        self._restarts += 1
+        return True
