@@ -43,7 +43,11 @@ class ManualFaults:
         self.injected: list[ManualFault] = []
         """All faults so far, also those that are undone. The number of a fault in its events is its index here."""
         self.changes = trio.lowlevel.ParkingLot()
-        """Tasks that wait for the moment before a fault is injected or undone."""
+        """Tasks that wait for the moment when a fault is injected or undone."""
+        self.changed_at = -inf
+        """The last such moment, on trio's clock."""
+        self.injected_at = -inf
+        """The same of injections alone."""
         self._cluster = cluster
         self._host = host
         self._now_s = now_s
@@ -53,11 +57,13 @@ class ManualFaults:
         index = len(self.injected)
         manual = ManualFault(fault=fault, scope=trio.CancelScope())
         self.injected.append(manual)
-        self.changes.unpark_all()
+        self.injected_at = trio.current_time()
+        self._announce_change()
 
         def record(event: Event) -> None:
             assert isinstance(event, FaultEvent), event
             numbered = msgspec.structs.replace(event, index=index)
+            self._announce_change()
             self.on_event(numbered)
             emit(numbered)
             if event.action == "undo" or fault.fault in INSTANT or not event.nodes:
@@ -71,8 +77,12 @@ class ManualFaults:
 
     def undo(self, index: int) -> None:
         """Undo a fault in the background."""
-        self.changes.unpark_all()
+        self._announce_change()
         self.injected[index].scope.cancel()
+
+    def _announce_change(self) -> None:
+        self.changed_at = trio.current_time()
+        self.changes.unpark_all()
 
     async def serve(self, listener: Listener) -> None:
         """Serve ``ha chaos`` until cancelled. Then undo its faults."""

@@ -3,7 +3,7 @@
     observations, availability, story   what is known about the cluster. Pure
     guide                               what the page explains
     view                                the page and its parts as HTML, drawn as in a report
-    saved                               manual faults as an experiment
+    saved, report                       manual faults as an experiment, and what they caused
     sources                             observes a cluster that stays up
     watched_run                         the page of an experiment
     server                              HTTP: the page, its updates, and the faults

@@ -139,22 +139,24 @@ _STEPS = (
     Step(
         "The parts",
         "Clients talk to the load balancer, and it talks to the API servers. They keep everything in etcd. The "
-        "kubelets on the workers ask the API servers which Pods to run.",
-        "Select a component to read what it does.",
+        "controller-manager creates Pods, the scheduler chooses their nodes, and the kubelets run them. kube-proxy "
+        "passes requests for a Service to its Pods.",
+        "The stars (★) mark who leads. Select any part of the cluster to read more, or to break it.",
         needs=lambda shape: shape.count("control-plane") > 0,
     ),
     Step(
         "The path of a write",
         "The load balancer passes the request of a client to an API server, and that one asks etcd. The etcd leader "
         "(★) copies the write to the other members. It is done when a majority has it on disk.",
-        "The line “writes” above: this page writes a few times per second. Blue means that it works.",
+        "The line “writes”: this page writes a few times per second, and blue means success. “Reads” need a majority "
+        "too. “Cached reads” come from the memory of one API server.",
         needs=lambda shape: shape.count("control-plane") > 0,
     ),
     Step(
         "Lose a worker",
         "Workers do not take part in writes. But the Pods on this one are gone.",
         "Requests to the Service use the other Pods. After {grace} the node is NotReady, and after another {eviction} "
-        "its Pods are replaced.",
+        "its Pods are replaced.{faster}",
         "Kill worker-1",
         _fault("kill", "worker-1"),
         lambda shape: shape.count("worker") > 1,
@@ -177,8 +179,8 @@ _STEPS = (
     ),
     Step(
         "Lose the leader",
-        "Now the machine of the etcd leader dies. Nobody can write until the other members have elected a new leader. "
-        "They notice the closed connections, so it takes a fraction of a second.",
+        "Now the machine of the etcd leader dies. No client can write until the other members have elected a new "
+        "leader. {notice}",
         "The star moves. “What happened” names each step and its delay.",
         "Kill the etcd leader",
         _fault("kill", "etcd-leader"),
@@ -227,6 +229,10 @@ def _facts(shape: Topology) -> dict[str, str]:
     is_stacked = shape.etcd.topology == "stacked" and shape.count("control-plane") > 0
     return {
         "next": " Then take this tour with external etcd: “ha up external-3”." if is_stacked else "",
+        "faster": " With “ha up --timings fast” it takes a tenth." if shape.timings_name == "upstream" else "",
+        "notice": "They wait for the election timeout first."
+        if shape.etcd.engine == "etcd"
+        else "They notice the closed connections, so it takes a fraction of a second.",
         "members": str(members),
         "majority": str(members // 2 + 1),
         "election": format_duration(timings.etcd_election),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from ha.check.summary import group_of
 from ha.experiment.judge import fault_records
 from ha.history import (
     BackendChange,
@@ -19,7 +20,7 @@ from ha.history import (
 )
 from ha.history.result import FaultRecord, NodeRecord
 from ha.live.availability import Availability
-from ha.live.story import Entry, describe, describe_outages
+from ha.live.story import Entry, describe, describe_outages, describe_pause
 from ha.report.lanes import holder_node
 from ha.report.text import in_force_until_s
 
@@ -55,6 +56,10 @@ class Observations:
         """The state at the begin of the history."""
         self._recent: list[Event] = []
         self._faults: list[FaultEvent] = []
+        self._unwritten: FaultEvent | None = None
+        """The latest fault, until a later write has succeeded."""
+        self._pause: tuple[float, float] | None = None
+        """From that fault to that write, until it is measured."""
         self._settled_s = 0.0
         self.is_settled = True
         """Whether the state of everything is known."""
@@ -63,12 +68,20 @@ class Observations:
 
     def operation(self, operation: Operation) -> None:
         self.clients.add(operation)
+        fault = self._unwritten
+        if fault is None or operation.completed_s is None or operation.invoked_s < fault.at_s + fault.took_s:
+            return
+        if operation.outcome == "ok" and group_of(operation) == "write":
+            self._unwritten, self._pause = None, (fault.at_s, operation.completed_s)
 
     def event(self, event: Event) -> None:
         if isinstance(event, PhaseEvent):
             self.phase = event.phase
         elif isinstance(event, FaultEvent):
             self._faults.append(event)
+            hits_writes = any(node.role != "worker" for node in self.nodes if node.name in event.nodes)
+            if event.action == "inject" and event.attested and hits_writes and self.clients.groups:
+                self._unwritten = event
             self.leaders.setdefault(event.index, self._leader_at(event.at_s))
             self._add(describe(event, None, leader=self.leaders[event.index]))
         elif (subject := _subject(event)) is not None:
@@ -88,8 +101,17 @@ class Observations:
         before = self._shown_of_clients()
         self.is_settled = now_s > self._settled_s
         self._add(describe_outages(self.clients.measure(now_s, self.outstanding())))
+        self._report_pause()
         self.version += self._shown_of_clients() != before
         self._forget(now_s - HISTORY_S)
+
+    def _report_pause(self) -> None:
+        """Report what a fault cost if it was too little for an outage."""
+        if self._pause is not None:
+            (fault_s, written_s), self._pause = self._pause, None
+            if all(window.end_s < fault_s for window in self.clients.groups["write"].outages):
+                self._add(describe_pause(fault_s, written_s))
+                self.version += 1
 
     def _shown_of_clients(self) -> list[tuple[object, ...]]:
         groups = self.clients.groups.items() if self.is_settled else ()
@@ -103,6 +125,7 @@ class Observations:
         self._settled_s = now_s + _SETTLE_S
         self.is_settled = False
         self.clients = Availability(is_sparse=self._is_sparse)
+        self._unwritten = self._pause = None
         self._latest.clear()
         self._before.clear()
         self._recent.clear()
@@ -140,6 +163,15 @@ class Observations:
     @property
     def faults_in_force(self) -> list[FaultRecord]:
         return [fault for fault in self.faults if in_force_until_s(fault, float("inf")) == float("inf")]
+
+    @property
+    def cut_links(self) -> set[tuple[str, str]]:
+        """The links that are cut now, each from a node to another."""
+        by_fault: dict[int, set[tuple[str, str]]] = {}
+        for event in self._faults:
+            links = by_fault.setdefault(event.index, set())
+            (links.update if event.action == "inject" else links.difference_update)(event.links)
+        return {link for links in by_fault.values() for link in links}
 
     @property
     def leader(self) -> str | None:

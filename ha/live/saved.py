@@ -16,6 +16,13 @@ _LEAD_S = 2.0
 """The load runs for so long before the first fault and after the last one."""
 _PAUSE_MAX_S = 30.0
 """A longer time without a fault is shortened to this."""
+_API_CLIENTS = (
+    Workload(type="register", clients=8, rate_per_s=50),
+    Workload(type="create", clients=4, rate_per_s=20),
+    Workload(type="cached-read", rate_per_s=20),
+    Workload(type="service", rate_per_s=20),
+)
+_STORE_CLIENTS = (Workload(type="store", clients=6, rate_per_s=50), Workload(type="put", rate_per_s=20))
 
 
 def experiment(
@@ -37,7 +44,7 @@ def experiment(
     skipped_s = end_s = min(record.injected_s for record in hit) - _LEAD_S
     for record in hit:
         skipped_s += max(0.0, record.injected_s - end_s - _PAUSE_MAX_S)
-        end_s = max(end_s, now_s if record.undone_s is None else record.undone_s)
+        end_s = max(end_s, record.injected_s if record.fault in INSTANT else record.undone_s or now_s)
         fault = _portable(faults[record.index], record, leaders, hit)
         schedule.append(_scheduled(fault, record, skipped_s, now_s))
     end_s = max(fault.at_s + (fault.for_s or 0.0) for fault in schedule) + _LEAD_S
@@ -50,7 +57,7 @@ def experiment(
                 claim="No acknowledged write is lost.",
                 topologies=[shape.name],
                 duration_s=round(end_s, 1),
-                workloads=[Workload(type="register"), Workload(type="create", clients=2, rate_per_s=50)],
+                workloads=list(_API_CLIENTS if shape.count("control-plane") else _STORE_CLIENTS),
                 faults=schedule,
             ),
             world="real",

@@ -5,14 +5,15 @@
     GET  /state       the state as JSON, one line per change
     GET  /panel       about one node or component, with its log and metrics
     GET  /experiment  the manual faults as a file for ``ha run``
+    GET  /report      what they caused, as a page
     POST /faults      inject a fault; the body is a `ha.spec.Fault` in JSON
     POST /undo        undo the faults of one node, or of all
 
 The APIs of the cluster need no credentials on loopback, so reading needs none either. A fault needs the token, which
 only the owner of the cluster can read. To keep out foreign web pages, the host name of every request must be a loopback
-address, and a POST from another origin is rejected.
+address, and a page of another origin may only link to this one.
 
-While no page is open, nothing is observed.
+While no page is open, nothing is observed, unless the timeline still shows a fault.
 """
 
 from __future__ import annotations
@@ -34,12 +35,13 @@ from ha.cluster.plan import Plan
 from ha.cluster.ports import METRICS
 from ha.experiment.manual_faults import ManualFaults
 from ha.http import Client, HttpError, Log, Request, Response, Send, StreamingResponse, serve
-from ha.live import view
-from ha.live.observations import Observations
+from ha.live import report, view
+from ha.live.observations import HISTORY_S, Observations
 from ha.live.saved import experiment
 from ha.live.snapshot import snapshot
 from ha.live.sources import observe
 from ha.report.markup import Markup
+from ha.report.text import in_force_until_s
 from ha.spec import Fault, Topology, rules
 from ha.spec.problems import Problems
 from ha.world import Address, Dialler, Host, Listener
@@ -159,7 +161,7 @@ class Server:
 
     async def _render_until_closed(self) -> None:
         rendered, closed_s = None, 0.0
-        while self._pages or trio.current_time() < closed_s + _GRACE_S:
+        while self._pages or trio.current_time() < closed_s + _GRACE_S or self._shows_fault():
             if self._pages:
                 closed_s = trio.current_time()
             now_s = self._now_s()
@@ -171,6 +173,11 @@ class Server:
                 self._rendered.set()
                 self._rendered = trio.Event()
             await trio.sleep(_RENDER_S)
+
+    def _shows_fault(self) -> bool:
+        """Report whether a fault is on the timeline. It must still be there when the user returns from another tab."""
+        now_s = self._now_s()
+        return any(in_force_until_s(fault, now_s) > now_s - HISTORY_S for fault in self._seen.faults)
 
     async def _stream(self, send: Send) -> None:
         sent: Mapping[str, Markup] = {}
@@ -209,6 +216,9 @@ class Server:
     async def _handle(self, request: Request) -> Response | StreamingResponse:  # noqa: PLR0911  (a table)
         if not _is_loopback(request.headers.get("host", "")):
             return _text(403, "the host name must be a loopback address or localhost")
+        is_foreign = request.headers.get("sec-fetch-site") in ("cross-site", "same-site")
+        if is_foreign and (request.path, request.headers.get("sec-fetch-dest")) != ("/", "document"):
+            return _text(403, "a page of another origin may only link to this one")
         match request.method, request.path:
             case "GET", "/":
                 page = view.page(self._title, self._shape, controls=self._faults is not None)
@@ -219,8 +229,8 @@ class Server:
                 return StreamingResponse(200, self._stream_state, "application/jsonl", {"cache-control": "no-store"})
             case "GET", "/panel":
                 return await self._panel(request)
-            case "GET", "/experiment" if self._faults is not None:
-                return self._experiment()
+            case "GET", "/experiment" | "/report" if self._faults is not None:
+                return self._saved(request.path)
             case "POST", "/faults" | "/undo" if self._faults is not None:
                 return self._refusal(request) or self._act(request, self._faults)
         return _text(404, "not found")
@@ -258,7 +268,7 @@ class Server:
         node = next((node for node in self._seen.nodes if node.name == query.get("node")), None)
         if node is None:
             return _text(404, "no such node")
-        component = query.get("component")
+        component = node.components[0] if node.role == "load-balancer" else query.get("component")
         process = component if component in node.components else None
         log = _tail(self._logs / node.name / f"{process}.log") if process is not None else None
         metrics = None
@@ -270,14 +280,18 @@ class Server:
         )
         return Response(200, html.encode(), "text/html; charset=utf-8")
 
-    def _experiment(self) -> Response:
+    def _saved(self, path: str) -> Response:
         assert self._faults is not None
         faults = [one.fault for one in self._faults.injected]
         text = experiment(self._shape, faults, self._seen.faults, self._seen.leaders, now_s=self._now_s())
         if text is None:
             return _text(404, "no fault was injected yet")
-        name = f'attachment; filename="{self._shape.name}-by-hand.yaml"'
-        return Response(200, text.encode(), "application/yaml", {"content-disposition": name})
+        suffix, content_type = "yaml", "application/yaml"
+        if path == "/report":
+            suffix, content_type = "html", "text/html; charset=utf-8"
+            text = report.render(self._shape, self._seen, text, now_s=self._now_s(), epoch_s=self._epoch_s)
+        name = f'attachment; filename="{self._shape.name}-by-hand.{suffix}"'
+        return Response(200, text.encode(), content_type, {"content-disposition": name})
 
 
 def _is_loopback(host: str) -> bool:

@@ -9,7 +9,7 @@ import msgspec
 from ha.history.result import NodeRecord, Window
 from ha.live.availability import Group
 from ha.live.observations import Observations
-from ha.live.story import Entry
+from ha.live.story import Entry, victim_name
 from ha.report.finding import victim_state
 from ha.report.progress import PHASES
 from ha.report.text import GROUPS, capitalized, enumeration, plural
@@ -79,15 +79,27 @@ def health(seen: Observations) -> Health:
     if down:
         names = enumeration([GROUPS[name] for name in GROUPS if name in down], "and")
         return Health("down", f"{capitalized(names)} have failed for ", round(min(down.values()), 3), _reason(seen))
-    hit = sorted({(node, victim_state(fault.fault)) for fault in seen.faults_in_force for node in fault.nodes})
+    hit = _victims(seen)
     if not seen.clients.groups or not seen.is_settled:
+        if hit and seen.is_settled:
+            return Health("waiting", f"Clients try to start while {hit}", reason=_reason(seen))
         return Health("waiting", PHASES.get(seen.phase, "Clients are starting"))
     if hit:
-        return Health("degraded", f"Clients are served while {enumeration([f'{n} is {s}' for n, s in hit], 'and')}")
+        return Health("degraded", f"Clients are served while {hit}")
     broken = _broken(seen)
     if broken:
         return Health("degraded", f"Clients are served. Recovering: {enumeration(broken, 'and')}")
     return Health("healthy", "Everything works")
+
+
+def _victims(seen: Observations) -> str:
+    """The faults in force: ``worker-1 is down and etcd on etcd-2 is frozen``. Empty if there are none."""
+    states = {
+        f"{victim_name(victim)} is {victim_state(fault.fault)}"
+        for fault in seen.faults_in_force
+        for victim in fault.processes or fault.nodes
+    }
+    return enumeration(sorted(states), "and")
 
 
 def _reason(seen: Observations) -> str:
@@ -96,7 +108,8 @@ def _reason(seen: Observations) -> str:
     running = sum(member.reachable for member in members.values())
     needed = len(members) // 2 + 1
     if running < needed:
-        return f". etcd needs {needed} of its {plural(len(members), 'member')}; {running or 'none'} responds"
+        verb = "respond" if running > 1 else "responds"
+        return f". etcd needs {needed} of its {plural(len(members), 'member')}; {running or 'none'} {verb}"
     if seen.leader is None:
         return ". etcd is electing a new leader"
     return ""

@@ -1,11 +1,13 @@
 """Observes a cluster that stays up, as long as a page is open: its components, and light clients.
 
 The clients are those of experiments, at a few requests per second. They measure what users of the cluster notice.
+Right after a fault they send more, because a failover can be shorter than the pause between two requests.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from math import inf
 
 import trio
@@ -16,17 +18,18 @@ from ha.experiment.manual_faults import ManualFaults
 from ha.history import Event, Operation
 from ha.live.observations import Observations
 from ha.spec import Workload
-from ha.workload import Load, NotSetUpError
+from ha.workload import Arrivals, Load, NotSetUpError
 from ha.world import Host
 
-_CALM_POLL_S = 1.0
-_POLL_S = 0.05
-_CALM_AFTER_S = 15.0
-"""After a fault was injected or undone, components are polled often for this time."""
+_POLL_S, _CALM_POLL_S = 0.05, 1.0
+_POLL_SHARE = 0.2
+"""Between these limits, the pause between polls is this share of the time since a fault was injected or undone."""
+_BURST_S, _BURST_FACTOR = 2.0, 5
+"""After a fault was injected, clients multiply their rate for this time."""
 _API_CLIENTS = (
-    Workload(type="register", clients=8, rate_per_s=5, keys=4),
+    Workload(type="register", clients=16, rate_per_s=6, keys=32),
     Workload(type="cached-read", clients=4, rate_per_s=2),
-    Workload(type="service", clients=4, rate_per_s=3, replicas=4),
+    Workload(type="service", clients=4, rate_per_s=2, replicas=4),
 )
 _STORE_CLIENTS = (Workload(type="store", clients=6, rate_per_s=6, keys=4),)
 
@@ -39,15 +42,28 @@ class _ThriftyObserver(Observer):
     ) -> None:
         super().__init__(host, plan, emit=emit, now_s=now_s, poll_s=_POLL_S)
         self._faults = faults
-        self._busy_until = trio.current_time()
 
     async def pause(self) -> None:
-        if trio.current_time() < self._busy_until:
-            await super().pause()
-        else:
-            with trio.move_on_after(_CALM_POLL_S):
+        since_s = trio.current_time() - self._faults.changed_at
+        with trio.move_on_after(min(max(_POLL_S, _POLL_SHARE * since_s), _CALM_POLL_S)):
+            await self._faults.changes.park()
+
+
+class _ThriftyArrivals(Arrivals):
+    """Frequent only when something happens. Arrivals that find no free client are dropped."""
+
+    def __init__(self, faults: ManualFaults, rate_per_s: float | None) -> None:
+        super().__init__(rate_per_s)
+        self._faults = faults
+        self._next = trio.Lock()
+
+    async def wait(self, until: trio.Event) -> bool:
+        assert self.rate_per_s is not None
+        async with self._next:
+            factor = _BURST_FACTOR if trio.current_time() < self._faults.injected_at + _BURST_S else 1
+            with trio.move_on_after(1 / (factor * self.rate_per_s)):
                 await self._faults.changes.park()
-                self._busy_until = trio.current_time() + _CALM_AFTER_S
+        return not until.is_set()
 
 
 async def observe(host: Host, plan: Plan, faults: ManualFaults, seen: Observations, now_s: Callable[[], float]) -> None:
@@ -57,12 +73,14 @@ async def observe(host: Host, plan: Plan, faults: ManualFaults, seen: Observatio
         nursery.start_soon(observer.run)
         while True:
             try:
-                await _run_clients(host, plan, seen, now_s)
+                await _run_clients(host, plan, faults, seen, now_s)
             except NotSetUpError as error:
                 host.log("the cluster does not serve the clients of the live view", error=str(error))
 
 
-async def _run_clients(host: Host, plan: Plan, seen: Observations, now_s: Callable[[], float]) -> None:
+async def _run_clients(
+    host: Host, plan: Plan, faults: ManualFaults, seen: Observations, now_s: Callable[[], float]
+) -> None:
     """Run the clients until cancelled. Raises NotSetUpError if the cluster does not serve them."""
     begin_s = inf
 
@@ -84,5 +102,5 @@ async def _run_clients(host: Host, plan: Plan, seen: Observations, now_s: Callab
     await load.set_up()
     begin_s = now_s()
     seen.outstanding = lambda: load.outstanding
-    async with load.running():
+    async with load.running(partial(_ThriftyArrivals, faults)):
         await trio.sleep_forever()

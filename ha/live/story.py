@@ -69,8 +69,14 @@ def describe_outages(ended: Sequence[tuple[str, Window]]) -> Entry | None:
         return None
     names = enumeration([GROUPS[name] for name in GROUPS if name in dict(ended)], "and")
     longest_s = max(window.end_s - window.start_s for _, window in ended)
-    text = f"{capitalized(names)} succeed again after {seconds(longest_s)}"
+    text = f"{capitalized(names)} succeed again after {'up to ' if len(ended) > 1 else ''}{seconds(longest_s)}"
     return Entry(at_s=max(window.end_s for _, window in ended), kind="good", text=text)
+
+
+def describe_pause(fault_s: float, written_s: float) -> Entry:
+    """The first write after a fault that caused no outage."""
+    text = f"Writes succeed, after a pause of at most {seconds(written_s - fault_s)}"
+    return Entry(at_s=written_s, kind="good", text=text)
 
 
 def _entry(event: Event, text: str, *, good: bool) -> Entry:
@@ -83,10 +89,12 @@ def _ready(ready: bool) -> str:  # noqa: FBT001  (it is what the function transl
 
 def _fault(event: FaultEvent, leader: str | None) -> Entry:
     victims = event.processes or event.nodes
-    names = enumeration([_victim(victim) for victim in victims], "and") or event.target
+    names = enumeration([victim_name(victim) for victim in victims], "and") or event.target
     if event.error:
         return Entry(at_s=event.at_s, kind=_kind(event), text=f"{event.fault} {names}: {event.error}")
     if event.action == "undo":
+        if event.fault == "kill" and event.processes:  # the undo only waits for the restart
+            return Entry(at_s=event.at_s + event.took_s, kind="good", text=f"{names} restarted automatically")
         return Entry(at_s=event.at_s, kind="undo", text=f"{names} {_are(victims)} restored")
     role = " (the etcd leader)" if victims == [leader] else ""
     return Entry(at_s=event.at_s, kind="fault", text=f"{names}{role} {_are(victims)} {victim_state(event.fault)}")
@@ -100,7 +108,7 @@ def _are(victims: list[str]) -> str:
     return "is" if len(victims) == 1 else "are"
 
 
-def _victim(victim: str) -> str:
+def victim_name(victim: str) -> str:
     """``control-plane-1/etcd`` → ``etcd on control-plane-1``."""
     node, _, process = victim.partition("/")
     return f"{process} on {node}" if process else node
@@ -132,5 +140,5 @@ def _pod(event: PodChange, before: Event | None) -> Entry | None:
     is_ready = event.ready and not event.deleted
     if event.owner.startswith("Node/") or was_ready == is_ready:
         return None
-    text = f"Pod {event.name} {'runs' if is_ready else 'no longer runs'} on {event.node}"
+    text = f"Pod {event.name} {'runs' if is_ready else 'is no longer ready'} on {event.node}"
     return _entry(event, text, good=is_ready)

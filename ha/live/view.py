@@ -5,7 +5,7 @@ The timeline is drawn some minutes long. The script moves it, so a lane is drawn
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 
 import msgspec
@@ -20,7 +20,7 @@ from ha.report.finding import victim_state
 from ha.report.lanes import Lane, Segment, Span, component_lanes, fault_lanes, outage_segment, segments
 from ha.report.markup import Markup, asset, el, folded, fragment
 from ha.report.markup import page as document
-from ha.report.text import GROUPS, plural, seconds
+from ha.report.text import GROUPS, enumeration, plural, seconds
 from ha.report.timeline import axis, backdrop, draw_group, draw_lane, fault_bands
 from ha.report.topology import Chip, NodeLook, chip_look, draw, in_order
 from ha.spec import Fault, Target, Topology, rules
@@ -30,6 +30,8 @@ VISIBLE_S = 60.0
 _BLOCK_S = 60.0
 """The timeline is drawn up to the end of the current block of this length."""
 _SLOW_S = 0.1
+_KILLED_S = 0.1
+"""A killed process restarts without a click, so its fault ends without one."""
 _ENTRIES_SHOWN = 60
 _STAR = "★"
 _LOST = "No connection. Is the cluster still up?"
@@ -47,10 +49,10 @@ def parts(shape: Topology, seen: Observations, *, now_s: float, epoch_s: float) 
     span = Span(end_s - _BLOCK_S - HISTORY_S, end_s, -(epoch_s % 60), epoch_s, VISIBLE_S)
     return {
         "status": status(seen),
-        "clients": _clients(seen, span),
+        "clients": clients(seen, span),
         "cluster": cluster(seen, {"embedded": "embedded", "haproxy": "HAProxy"}[shape.load_balancer.engine]),
         "events": events(seen.entries[-_ENTRIES_SHOWN:], span),
-        "components": _components(seen, span),
+        "components": components(seen, span),
     }
 
 
@@ -60,7 +62,7 @@ def parts(shape: Topology, seen: Observations, *, now_s: float, epoch_s: float) 
 def status(seen: Observations) -> Markup:
     """One sentence. `data-state`: see `ha.live.snapshot.State`."""
     found = health(seen)
-    since = None if found.since_s is None else el("b", "", data_since=found.since_s)
+    since = None if found.since_s is None else el("b", "", data_since=found.since_s, aria_live="off")
     return el("h1", found.text, since, found.reason or None, data_state=found.state)
 
 
@@ -72,8 +74,8 @@ def timeline(faults: Sequence[FaultRecord], span: Span, *content: Markup) -> Mar
     return el("div", bands, *content, axis(span), class_="timeline", data_start=span.start_s, data_end=span.end_s)
 
 
-def _clients(seen: Observations, span: Span) -> Markup:
-    """Whether requests succeed, for each group."""
+def clients(seen: Observations, span: Span, now_s: float | None = None) -> Markup:
+    """Whether requests succeed, for each group. Without `now_s` the script counts the current outage."""
     lanes = []
     for name, noun in GROUPS.items():
         group = seen.clients.groups.get(name)
@@ -83,7 +85,8 @@ def _clients(seen: Observations, span: Span) -> Markup:
         if group.down_since_s is not None:
             title = f"No {noun} succeeded, {span.interval(group.down_since_s, span.end_s)}"
             bars.append(Segment(start_s=group.down_since_s, end_s=span.end_s, state="bad", title=title))
-            state = el("b", "down for ", el("span", "", data_since=round(group.down_since_s, 3)), class_="no")
+            down = "" if now_s is None else seconds(now_s - group.down_since_s)
+            state = el("b", "down for ", el("span", down, data_since=round(group.down_since_s, 3)), class_="no")
         elif group.outages:
             last = group.outages[-1]
             state = el("span", f"ok; last outage {seconds(last.end_s - last.start_s)}")
@@ -93,7 +96,7 @@ def _clients(seen: Observations, span: Span) -> Markup:
     return timeline(seen.faults, span, *lanes)
 
 
-def _components(seen: Observations, span: Span) -> Markup:
+def components(seen: Observations, span: Span) -> Markup:
     groups = [group for group in component_lanes(seen.history(), span) if group.lanes]
     faults = [draw_lane(lane, span) for lane in fault_lanes(seen.faults, span) if lane.segments[0].end_s > span.start_s]
     return timeline(seen.faults, span, *faults, *(draw_group(group, span) for group in groups))
@@ -107,8 +110,26 @@ def cluster(seen: Observations, balancer: str) -> Markup:
     looks = {node.name: _look(seen, node) for node in seen.nodes}
     leader = f"{seen.leader} leads etcd" if seen.leader else "etcd has no leader"
     active = " and the active instance of each controller" if seen.active else ""
-    note = f"{leader}. {_STAR} marks the leader of etcd{active}. Select a part to see what it does."
+    cuts = "".join(f"✕ {cut}. " for cut in _cuts(seen.cut_links, len(seen.nodes)))
+    note = f"{cuts}{leader}. {_STAR} marks the leader of etcd{active}. Select a part to see what it does."
     return draw(seen.nodes, looks, balancer=balancer, summary=note, width=720.0)
+
+
+def _cuts(links: set[tuple[str, str]], nodes: int) -> Iterator[str]:
+    """Describe cut links in few sentences: first those of the node that has lost the most."""
+    while links:
+        ends = sorted(end for link in links for end in link)
+        node = max(ends, key=ends.count)
+        outbound, inbound = {b for a, b in links if a == node}, {a for a, b in links if b == node}
+        for verb, others in (
+            ("is cut off from", outbound & inbound),
+            ("cannot send to", outbound - inbound),
+            ("cannot receive from", inbound - outbound),
+        ):
+            if others:
+                names = "the other nodes" if len(others) == nodes - 1 else enumeration(sorted(others), "and")
+                yield f"{node} {verb} {names}"
+        links = {link for link in links if node not in link}
 
 
 def _look(seen: Observations, node: NodeRecord) -> NodeLook:
@@ -120,13 +141,15 @@ def _look(seen: Observations, node: NodeRecord) -> NodeLook:
     if seen.conditions.get(node.name, "True") != "True":
         badges.append("NotReady")
     chips = [_chip(seen, node, name, hit=name in hit, is_off=is_off) for name in in_order(node.components)]
-    state = "hit cut" if "cut off" in badges else "hit" if whole else ""
+    is_cut = any("partition" in fault.fault for fault in whole) and any(node.name in link for link in seen.cut_links)
+    state = "hit cut" if is_cut else "hit" if whole else ""
     words = ", ".join([node.name, *badges]) if badges else f"{node.name}, healthy"
     return NodeLook(
         chips=[*chips, *_pods(seen, node, is_off=is_off)],
         badges=badges,
         state=f"{state} off" if is_off else state,
         action=words,
+        is_cut=is_cut,
     )
 
 
@@ -166,8 +189,11 @@ def _pods(seen: Observations, node: NodeRecord, *, is_off: bool) -> list[Chip]:
 # -- events ------------------------------------------------------------------------------------------------
 
 
-def events(entries: Sequence[Entry], span: Span) -> Markup:
-    """The latest cause first, with what followed from it in order."""
+def events(entries: Sequence[Entry], span: Span, *, is_linked: bool = True) -> Markup:
+    """Each cause with what followed from it.
+
+    `is_linked`: the page has a script. Then times lead to the timeline, and the latest cause is first.
+    """
     causes: list[list[Entry]] = []
     for entry in entries:
         if not causes or entry.kind in ("fault", "undo"):
@@ -175,25 +201,24 @@ def events(entries: Sequence[Entry], span: Span) -> Markup:
         causes[-1].append(entry)
     if not causes:
         return el("p", "Nothing has happened yet. Select a node and break it.", class_="note")
-    return el("ol", [_cause(group, span) for group in reversed(causes)], class_="events")
+    order = -1 if is_linked else 1
+    items = []
+    for first, *rest in causes[::order]:
+        if first.kind in ("fault", "undo"):
+            followed = [_entry(entry, f"+{seconds(entry.at_s - first.at_s)}", is_linked=is_linked) for entry in rest]
+            items.append(_entry(first, _clock(first, span), followed, is_linked=is_linked))
+        else:
+            items += [_entry(entry, _clock(entry, span), is_linked=is_linked) for entry in [first, *rest][::order]]
+    return el("ol", items, class_="events")
 
 
-def _cause(group: Sequence[Entry], span: Span) -> Markup:
-    first, *rest = group
-    if first.kind not in ("fault", "undo"):
-        return fragment(_entry(entry, _clock(entry, span)) for entry in reversed(group))
-    followed = el("ol", [_entry(entry, f"+{seconds(entry.at_s - first.at_s)}") for entry in rest]) if rest else None
-    time = _time(first, _clock(first, span))
-    return el("li", time, " ", el("b", first.text), followed, class_=f"e-{first.kind}", data_at=first.at_s)
-
-
-def _entry(entry: Entry, time: str) -> Markup:
-    return el("li", _time(entry, time), " ", el("span", entry.text), class_=f"e-{entry.kind}", data_at=entry.at_s)
-
-
-def _time(entry: Entry, text: str) -> Markup:
-    """The time of an entry. It shows the moment on the timeline."""
-    return el("button", el("time", text), type="button", data_moment=entry.at_s, title="Show on the timeline")
+def _entry(entry: Entry, when: str, followed: Sequence[Markup] = (), *, is_linked: bool) -> Markup:
+    time = el("time", when)
+    if is_linked:
+        time = el("button", time, type="button", data_moment=entry.at_s, title="Show on the timeline")
+    text = el("b" if entry.kind in ("fault", "undo") else "span", entry.text)
+    below = el("ol", followed) if followed else None
+    return el("li", time, " ", text, below, class_=f"e-{entry.kind}", data_at=entry.at_s)
 
 
 def _clock(entry: Entry, span: Span) -> str:
@@ -218,7 +243,7 @@ def panel(
     command = explain(node, component, insecure=shape.insecure).command
     return fragment(
         about(node, component),
-        _controls(shape, seen, node, component) if controls else None,
+        _controls(shape, seen, node, component) if controls and component in (None, *node.components) else None,
         fragment(el("h3", "See it in a terminal"), el("pre", command)) if controls else None,
         folded("Log", el("pre", log or "(empty)", class_="log", tabindex="0")) if log is not None else None,
         folded("Metrics", el("pre", metrics, tabindex="0"), class_="metrics") if metrics is not None else None,
@@ -244,7 +269,7 @@ def _controls(shape: Topology, seen: Observations, node: NodeRecord, component: 
     part = component if component in node.components and node.role != "load-balancer" else None
     target = Target(select=node.name, component=part)  # type: ignore[arg-type]
     faults = {
-        "Kill": Fault(fault="kill", target=target, at_s=0.0),
+        "Kill": Fault(fault="kill", target=target, at_s=0.0, for_s=None if part is None else _KILLED_S),
         "Freeze": Fault(fault="pause", target=target, at_s=0.0),
         "Isolate": Fault(fault="partition", target=target, at_s=0.0),
         "Slow down": Fault(fault="delay", target=target, at_s=0.0, latency_s=_SLOW_S),
@@ -267,20 +292,25 @@ def _button(label: str, fault: Fault) -> Markup:
 
 def page(title: str, shape: Topology, *, controls: bool) -> str:
     """The page without what changes."""
-    save = el("a", "Save as experiment", href="experiment", class_="button", id="save")
+    save = [
+        el("button", "Save experiment", type="button", data_save="experiment", id="save"),
+        el("button", "Save report", type="button", data_save="report"),
+    ]
+    guide = _tour(shape) if controls and tour(shape) else None
+    reopen = el("button", "Tour", type="button", id="open-tour") if guide else None
     undo = el("button", "Restore everything", type="button", data_undo="{}", id="restore")
     earliest = -int(HISTORY_S - VISIBLE_S)
-    slider = el("input", "", type="range", id="back", min=earliest, max="0", value="0")
+    slider = el("input", "", type="range", id="back", min=earliest, max="0", value="0", aria_label="Seconds before now")
     return document(
         f"{title} live",
         el(
             "body",
             header(
                 el("p", el("span", "● live", class_="pill v-pass"), " ", el("b", title), class_="title"),
-                el("p", undo, save, class_="buttons") if controls else None,
+                el("p", reopen, undo, save, class_="buttons") if controls else None,
                 status=el("h1", "Connecting to the cluster"),
             ),
-            main({}, el("label", "Earlier", slider, "Now", class_="back"), _tour(shape) if controls else None),
+            main({}, el("label", "Earlier", slider, "Now", class_="back"), guide),
             el("output", "", id="message", role="alert"),
             el("script", asset("assets", "view.js"), asset("assets", "live.js")),
             class_="live",
@@ -303,6 +333,7 @@ def main(contents: Mapping[str, Markup], below_clients: Markup, tour: Markup | N
 
     return el(
         "main",
+        tour,
         el("section", el("h2", "What clients get"), part("clients"), below_clients),
         el(
             "div",
@@ -310,7 +341,6 @@ def main(contents: Mapping[str, Markup], below_clients: Markup, tour: Markup | N
             el(
                 "aside",
                 el("section", "", id="panel", hidden="", aria_label="Selected part", class_="card"),
-                tour,
                 el("section", el("h2", "What happened"), part("events")),
             ),
             class_="panes",
@@ -329,29 +359,23 @@ def _tour(shape: Topology) -> Markup:
                 {"data-undo": "{}"} if step.fault is None else {"data-fault": msgspec.json.encode(step.fault).decode()}
             )
             action = el("button", step.label, type="button", class_="primary", data_step=number, attrs=what)
-        restore = None
-        if step.fault is not None and number < len(steps) and steps[number].fault is not None:
-            restore = el("button", "Restore everything", type="button", data_undo="{}")
         shown.append(
             el(
                 "div",
-                el("p", f"Tour, step {number} of {len(steps)}", class_="note"),
-                el("h2", step.title),
-                el("p", step.text),
-                el("p", el("b", "Look for: "), step.look_for),
-                el("p", action, restore, class_="buttons") if action else None,
+                el("div", el("p", f"Tour, step {number} of {len(steps)}", class_="note"), el("h2", step.title), action),
+                el("div", el("p", step.text), el("p", el("b", "Look for: "), step.look_for)),
                 hidden="" if number > 1 else None,
                 class_="step",
             )
         )
     return el(
         "section",
-        el("button", "✕", class_="close", type="button", data_close="tour", aria_label="Close the tour"),
-        *shown,
+        el("div", shown, aria_live="polite"),
         el(
             "p",
             el("button", "Back", type="button", data_turn="-1"),
             el("button", "Next", type="button", data_turn="1"),
+            el("button", "✕", class_="close", type="button", data_close="tour", aria_label="Close the tour"),
             class_="buttons",
         ),
         id="tour",

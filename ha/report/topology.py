@@ -20,6 +20,8 @@ from ha.report.text import load_balancer, plural
 
 _HEAD, _CHIP = 46.0, 23.0
 _TITLE, _ARROW, _BOX, _LINE = 34.0, 34.0, 44.0, 15.0
+_LINK = 20.0
+"""The length of the line from a node to the network."""
 _COUNTED = {"control-plane": "control-plane node", "etcd": "etcd host", "load-balancer": "load balancer"}
 _ROLE_TITLES = {"control-plane": "Control plane", "etcd": "etcd hosts", "worker": "Workers"}
 
@@ -47,6 +49,8 @@ class NodeLook(msgspec.Struct, frozen=True, kw_only=True):
     """``hit`` by a fault, ``off`` or healthy."""
     action: str | None = None
     """Makes the node a button with this name, for keyboards and screen readers. None: it is only a picture."""
+    is_cut: bool = False
+    """Whether links to other nodes are cut."""
 
 
 class _Drawing:
@@ -160,6 +164,8 @@ def _front(drawing: _Drawing, balancer: NodeRecord | None, program: str, looks: 
                 node=balancer.name,
             ),
         )
+        if look.badges:
+            drawing.add(_badge(look.badges, x + width + 40, drawing.y + height + 6, room=width))
     drawing.y += height
     return middle
 
@@ -189,8 +195,11 @@ def _group(drawing: _Drawing, role: str, nodes: list[NodeRecord], looks: Mapping
         row = nodes[start : start + columns]
         tallest = max(len(looks[node.name].chips) for node in row)
         height = _HEAD + tallest * _CHIP + 8
+        shapes.append(el("line", x1=1, y1=y, x2=drawing.width - right + 1, y2=y, class_="t-line t-network"))
+        y += _LINK
         for i, node in enumerate(row):
-            shapes.append(_node(node, left + i * (width + drawing.gap), y, width, height, looks[node.name]))
+            x, look = left + i * (width + drawing.gap), looks[node.name]
+            shapes += [_link(x + 18, y, is_cut=look.is_cut), _node(node, x, y, width, height, look)]
         y += height + drawing.gap
     y += drawing.pad - drawing.gap
     frame = el(
@@ -198,6 +207,13 @@ def _group(drawing: _Drawing, role: str, nodes: list[NodeRecord], looks: Mapping
     )
     drawing.add(frame, _text(1 + drawing.pad + 4, drawing.y + 22, _ROLE_TITLES.get(role, role), "t-title"), *shapes)
     drawing.y = y
+
+
+def _link(x: float, y: float, *, is_cut: bool) -> Markup:
+    """Draw the line from the network down to a node, or a cross in its place."""
+    if is_cut:
+        return el("path", d=f"M{x - 5:.1f} {y - _LINK / 2 - 5} l10 10 m0 -10 l-10 10", class_="t-cut")
+    return el("line", x1=x, y1=y - _LINK, x2=x, y2=y, class_="t-line t-network")
 
 
 def _node(node: NodeRecord, x: float, y: float, width: float, height: float, look: NodeLook) -> Markup:
@@ -326,6 +342,7 @@ def _look(run: Run, node: NodeRecord, *, leads: bool) -> NodeLook:
         ],
         badges=_unique(fault.fault for fault in faults),
         state="hit" if faults and not hit else "",
+        is_cut=any("partition" in fault.fault for fault in faults),
     )
 
 

@@ -121,8 +121,8 @@ class Load:
             raise failures[0]
 
     @asynccontextmanager
-    async def running(self) -> AsyncIterator[None]:
-        """Run all clients during the body.
+    async def running(self, pace: Callable[[float | None], Arrivals] = Arrivals) -> AsyncIterator[None]:
+        """Run all clients during the body. `pace` returns the schedule for the rate of a workload.
 
         The end waits for outstanding requests, for at most `timeout_s`. After an exception or a cancellation, they are
         recorded with an unknown outcome.
@@ -131,7 +131,7 @@ class Load:
         try:
             async with trio.open_nursery() as nursery:
                 for name, driver in self._drivers.items():
-                    self._arrivals[name] = Arrivals(self._workloads[name].pace_per_s)
+                    self._arrivals[name] = pace(self._workloads[name].pace_per_s)
                     nursery.start_soon(driver.run, self._arrivals[name], until)
                 yield
                 until.set()

@@ -37,6 +37,7 @@ function markSelected() {
 }
 
 function select(part) {
+  if (!part && $("panel").contains(document.activeElement)) document.querySelectorAll("#cluster .selected").forEach((e) => e.focus());
   selected = part && { node: part.dataset.node, component: part.dataset.component };
   if (!selected) $("panel").hidden = true;
   markSelected();

@@ -245,6 +245,7 @@ def test_page_kills_the_leader_and_counts_the_outage(home: Path, tmp_path: Path)
         elected = page.locator("#events li li", has_text="as its leader").first
         elected.get_by_title("Show on the timeline").click()
         page.locator("body.marked").wait_for()
+        page.locator("#events > ol > li").first.get_by_text(re.compile("Writes.* succeed")).first.wait_for()
         frozen = _click_leader(page, "Freeze")  # now one of three members is left
         assert frozen != killed
         page.locator("#clients .no", has_text="down for").first.wait_for()
@@ -257,6 +258,9 @@ def test_page_kills_the_leader_and_counts_the_outage(home: Path, tmp_path: Path)
         with page.expect_download() as saved:
             page.locator("#save").click()
         saved.value.save_as(tmp_path / "saved.yaml")
+        with page.expect_download() as saved:
+            page.get_by_text("Save report").click()
+        assert f"{killed} (the etcd leader) is down" in saved.value.path().read_text()
     faults = load_scenario(tmp_path / "saved.yaml", None).scenario.experiment.faults
     last = faults[-2:]  # earlier tests injected faults as well
     assert [(fault.fault, fault.target.select) for fault in last] == [("kill", killed), ("pause", frozen)]

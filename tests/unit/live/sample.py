@@ -2,7 +2,7 @@
 
 import msgspec
 
-from ha.history import Operation
+from ha.history import FaultEvent, Operation
 from ha.live.observations import Observations
 from ha.spec import Topology
 from ha.spec.load import load_topology
@@ -11,6 +11,12 @@ from tests.unit.report.sample import sample
 
 def stacked() -> Topology:
     return load_topology("stacked-3")
+
+
+def fault_event(fault: str, at_s: float, **fields: object) -> FaultEvent:
+    """A fault that hits worker-1."""
+    event = FaultEvent(at_s=at_s, index=9, action="inject", fault=fault, target="worker-1", nodes=["worker-1"])
+    return msgspec.structs.replace(event, attested=True, evidence={"worker-1": "hit"}, **fields)
 
 
 def observed(until_s: float) -> Observations:

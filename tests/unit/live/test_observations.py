@@ -1,7 +1,9 @@
+from msgspec.structs import replace
+
 from ha.history import MemberSample, PodChange
 from ha.live.observations import HISTORY_S, Observations
-from tests.unit.live.sample import observed
-from tests.unit.report.sample import BOOT_S, END_S, KILL_S, VICTIM
+from tests.unit.live.sample import fault_event, observed
+from tests.unit.report.sample import BOOT_S, END_S, KILL_S, VICTIM, sample
 
 
 def test_leader_changes_when_its_node_dies() -> None:
@@ -45,3 +47,15 @@ def test_history_keeps_the_state_at_its_begin_and_forgets_deleted_pods() -> None
     assert len(seen.history()) == 3
     seen.measure(HISTORY_S + 10)
     assert seen.history() == [member]
+
+
+def test_fault_without_an_outage_reports_the_first_write_after_it() -> None:
+    now_s = KILL_S - 0.5
+    seen = observed(now_s)
+    write = next(one for one in sample().operations if one.type != "read" and one.outcome == "ok")
+    seen.event(fault_event("kill", now_s, nodes=[VICTIM]))
+    for begin_s, end_s in ((-0.01, 0.01), (0.02, 0.04), (0.05, 0.06)):
+        seen.operation(replace(write, invoked_s=now_s + begin_s, completed_s=now_s + end_s))
+    seen.measure(now_s + 0.06)
+    assert [entry.at_s for entry in seen.entries if "pause" in entry.text] == [now_s + 0.04]
+    assert not any("pause" in entry.text for entry in observed(END_S).entries), "that fault caused an outage"

@@ -1,9 +1,11 @@
 from pathlib import Path
 
+import pytest
+
 from ha.history.result import FaultRecord
 from ha.live.saved import experiment
 from ha.spec import Fault, Target
-from ha.spec.load import load_scenario
+from ha.spec.load import load_scenario, load_topology
 from tests.unit.live.sample import stacked
 
 
@@ -48,3 +50,12 @@ def test_long_time_without_a_fault_is_shortened(tmp_path: Path) -> None:
 
 def test_without_a_fault_there_is_no_experiment() -> None:
     assert experiment(stacked(), [], [], {}, now_s=5.0) is None
+
+
+@pytest.mark.parametrize("name", ["etcd-3", "single-node", "external-3"])
+def test_saved_clients_fit_the_topology(tmp_path: Path, name: str) -> None:
+    shape, file = load_topology(name), tmp_path / "saved.yaml"
+    node = next(iter(shape.node_roles))
+    fault = Fault(fault="kill", target=Target(select=node), at_s=0.0)
+    file.write_text(experiment(shape, [fault], [record(0, node, 1.0, 2.0)], {}, now_s=3.0) or "")
+    assert load_scenario(str(file), None).scenario.topology.name == name

@@ -97,3 +97,11 @@ async def test_only_loopback_names_see_the_page(host: str, status: int) -> None:
 @pytest.mark.parametrize("node", ["..", "worker-9", ""])
 async def test_panel_reads_only_logs_of_known_components(node: str) -> None:
     assert (await send(Request("GET", f"/panel?node={node}&component=etcd", {"host": HOST})))[0] == 404
+
+
+@pytest.mark.parametrize(
+    ("path", "use", "status"), [("/", "document", 200), ("/", "iframe", 403), ("/events", "image", 403)]
+)
+async def test_foreign_page_may_only_link_to_the_page(path: str, use: str, status: int) -> None:
+    headers = {"host": HOST, "sec-fetch-site": "cross-site", "sec-fetch-dest": use}
+    assert (await send(Request("GET", path, headers)))[0] == status

@@ -1,13 +1,14 @@
 import re
 
 import pytest
+from msgspec.structs import replace
 
 from ha.live import view
 from ha.live.guide import COMPONENTS, tour
 from ha.report.markup import Markup
 from ha.spec.catalogue import catalogue
 from ha.spec.load import load_topology
-from tests.unit.live.sample import observed, stacked
+from tests.unit.live.sample import fault_event, observed, stacked
 from tests.unit.report.sample import BOOT_S, END_S, KILL_S, VICTIM
 
 
@@ -68,3 +69,22 @@ def test_tour_fits_every_topology(name: str) -> None:
 def test_page_is_small() -> None:
     assert len(view.page("stacked-3", stacked(), controls=True)) < 60_000
     assert sum(map(len, parts(END_S).values())) < 240_000
+
+
+def test_cut_links_are_drawn_and_named_until_they_are_restored() -> None:
+    seen = observed(1.0)
+    links = [("worker-1", "control-plane-1"), ("worker-1", "control-plane-2"), ("control-plane-2", "worker-1")]
+    cut = fault_event("partition", 1.0, links=links)
+    seen.event(cut)
+    drawn = view.cluster(seen, "embedded")
+    assert "t-cut" in drawn
+    assert "worker-1 is cut off from control-plane-2." in drawn
+    assert "worker-1 cannot send to control-plane-1." in drawn
+    seen.event(replace(cut, action="undo"))
+    assert view.cluster(seen, "embedded") == view.cluster(observed(1.0), "embedded")
+
+
+def test_fault_of_one_process_is_not_shown_as_one_of_its_node() -> None:
+    seen = observed(KILL_S - 0.1)
+    seen.event(fault_event("pause", KILL_S - 0.1, processes=["worker-1/kubelet"]))
+    assert "kubelet on worker-1 is frozen" in view.status(seen)
