@@ -19,6 +19,7 @@ from ha.node.kubelet.kubelet import Kubelet
 from ha.world import (
     Disk,
     Host,
+    Identity,
     Network,
     Processes,
     ProcessExit,
@@ -144,6 +145,9 @@ class _HollowHost:
 
     def wall_clock(self) -> float:
         return self.real.wall_clock()
+
+    def sign_request(self, authority: str, request: bytes, lifetime_s: float) -> tuple[Identity, bytes]:
+        return self.real.sign_request(authority, request, lifetime_s)
 
     def usage(self) -> ProcessUsage | None:
         return self.real.usage()

@@ -383,6 +383,13 @@ class Host(Protocol):
         """Seconds since the epoch on this node's clock. It may jump or drift: never use it to measure durations."""
         ...
 
+    def sign_request(self, authority: str, request: bytes, lifetime_s: float) -> tuple[Identity, bytes]:
+        """Return the identity in a certificate request, and a client certificate for it. Both documents are PEM.
+
+        `authority`: as in `Credentials`. Raises ValueError for an invalid request, and in a simulation.
+        """
+        ...
+
     def usage(self) -> ProcessUsage | None:
         """What this process uses. None in a simulation."""
         ...

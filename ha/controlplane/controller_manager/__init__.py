@@ -7,6 +7,7 @@ from functools import partial
 import trio
 
 from ha.controlplane.candidate import CandidateConfig, run_candidate
+from ha.controlplane.controller_manager.certificate_signing import CertificateSigningController
 from ha.controlplane.controller_manager.cron_job import CronJobController
 from ha.controlplane.controller_manager.daemon_set import DaemonSetController
 from ha.controlplane.controller_manager.deployment import DeploymentController
@@ -57,6 +58,7 @@ def make_manager(client: KubeClient, events: EventRecorder, config: Config, *, h
     context = Context(client, events, host)
     controllers: dict[str, Controller] = {
         "cronjob": CronJobController(context),
+        "csrsigning": CertificateSigningController(context, tls=config.tls),
         "daemonset": DaemonSetController(context),
         "deployment": DeploymentController(context),
         "disruption": DisruptionController(context),

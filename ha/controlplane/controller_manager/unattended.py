@@ -10,7 +10,6 @@ from collections.abc import Iterable, Mapping
 
 from ha.controlplane.manager import Controller, Key
 from ha.kube.kinds import (
-    CERTIFICATE_SIGNING_REQUEST,
     HORIZONTAL_POD_AUTOSCALER,
     INGRESS,
     NETWORK_POLICY,
@@ -20,7 +19,6 @@ from ha.kube.kinds import (
 from ha.kube.meta import object_key
 
 _MISSING: Mapping[Kind, str] = {
-    CERTIFICATE_SIGNING_REQUEST: "no signer: the certificate will not be issued",
     HORIZONTAL_POD_AUTOSCALER: "no autoscaler: the number of replicas will not change",
     INGRESS: "no ingress controller: the hosts and paths are not reachable",
     NETWORK_POLICY: "no network plugin with policies: all connections are allowed",

@@ -3,6 +3,7 @@
 * `world`, `host`: the two interfaces of `ha.world`
 * `zygote`: starts, signals and reaps the processes
 * `network`, `sockets`, `socket_copy`: connections
+* `tls`, `authority`: encrypted connections, and their certificates
 * `routes`, `routed_stream`: connections while their links are disturbed
 * `socket_owners`: the nodes of external programs that dial
 * `disk`, `disk_corruption`: files

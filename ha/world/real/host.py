@@ -16,6 +16,7 @@ import trio
 from ha.world import (
     Container,
     Disk,
+    Identity,
     Listener,
     Mount,
     Network,
@@ -106,6 +107,11 @@ class RealHost:
 
     def wall_clock(self) -> float:
         return time.time() + self.clock.offset_s()
+
+    def sign_request(self, authority: str, request: bytes, lifetime_s: float) -> tuple[Identity, bytes]:
+        from ha.world.real.authority import sign_request  # noqa: PLC0415  (the zygote must not load `cryptography`)
+
+        return sign_request(Path(authority), request, lifetime_s)
 
     def usage(self) -> ProcessUsage | None:
         return measure_process()

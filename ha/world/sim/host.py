@@ -11,6 +11,7 @@ import trio
 
 from ha.world import (
     Container,
+    Identity,
     Listener,
     Mount,
     NoCommandsError,
@@ -83,6 +84,9 @@ class SimHost:
 
     def wall_clock(self) -> float:
         return EPOCH_S + trio.current_time() + self._clock.offset_s
+
+    def sign_request(self, authority: str, request: bytes, lifetime_s: float) -> tuple[Identity, bytes]:  # noqa: ARG002
+        raise ValueError("a simulation has no keys")
 
     def usage(self) -> ProcessUsage | None:
         return None
