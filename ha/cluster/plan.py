@@ -155,14 +155,16 @@ def _kubelet_node(draft: Plan, name: str, role: Role, addresses: Mapping[str, st
         if draft.topology.count("worker") > 0:
             labels[_EXCLUDE_FROM_LOAD_BALANCERS] = ""
             taints.append({"key": _CONTROL_PLANE, "effect": "NoSchedule"})
+    tls = draft.certificates.of(name, "kubelet")
+    checks_owners = draft.topology.etcd.engine != "etcd" and draft.topology.load_balancer.engine != "haproxy"
     config = kubelet.Config(
         node_name=name,
         api_server=None if role == "etcd" else str(draft.endpoint),
-        tls=draft.certificates.of(name, "kubelet"),
+        tls=tls,
         static_pods=pods,
         images=manifests.POD_IMAGES,
         static_pod_images=manifests.STATIC_POD_IMAGES,
-        run_commands=draft.topology.etcd.engine != "etcd" and draft.topology.load_balancer.engine != "haproxy",
+        run_commands=tls is not None or checks_owners,
         labels=labels,
         taints=taints,
         cloud_provider="" if role == "etcd" else "external",

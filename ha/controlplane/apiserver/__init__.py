@@ -52,10 +52,13 @@ from ha.controlplane.apiserver.store import Store, StoreClient, compact_periodic
 from ha.controlplane.apiserver.strategies import make_strategies
 from ha.controlplane.apiserver.watching import Watches
 from ha.etcd.client import EtcdClient
+from ha.kube import schemas
 from ha.kube.kinds import CLUSTER_ROLE
 from ha.world import Address, Credentials, Host, with_tls
 
 __all__ = ["Config", "run", "serve"]
+
+schemas.load()  # on import, so that forked servers share the memory
 
 _CACHE_WAIT_S = 3.0
 """How long a read waits for the cache to reach a revision, as upstream."""

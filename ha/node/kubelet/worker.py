@@ -61,7 +61,7 @@ from ha.node.runtime import Container, ContainerConfig, ContainerStartError, Pro
 from ha.world import Host
 
 NO_COMMANDS = (
-    "this cluster runs no commands, because other users of this machine can connect to its real etcd or HAProxy; "
+    "this insecure cluster runs no commands, because other users of this machine can use its real etcd or HAProxy; "
     "the images nginx, agnhost and pause work"
 )
 _CONTAINER = "ha.node.container:serve"

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
 from pathlib import Path
 
 import msgspec
@@ -11,6 +13,7 @@ import pytest
 from ha.history.result import Result
 from ha.report import text
 from tests.e2e.cli.ha import ha, processes_of, wait_gone
+from tests.e2e.etcd.real_etcd import etcd_binary
 from tests.unit.balancer.test_haproxy import haproxy_binary
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(120)]
@@ -86,19 +89,39 @@ def test_it_is_the_process_of_the_load_balancers_node_and_started_again_when_kil
     assert (directory / "disks" / "load-balancer" / "load-balancer" / "haproxy.cfg").is_file()
 
 
-def test_a_cluster_with_haproxy_stays(tmp_path: Path) -> None:
+def _status_for_stranger(target: str, *options: str) -> int:
+    """Send a request without credentials; under root as another user. Return its status, or 0 if it is refused."""
+    command = ["curl", "-sk", "--noproxy", "*", "-o", os.devnull, "-w", "%{http_code}", *options, f"https://{target}"]
+    user = 65534 if os.getuid() == 0 else None
+    return int(subprocess.run(command, user=user, capture_output=True, timeout=20, check=False).stdout)
+
+
+def test_a_cluster_with_haproxy_stays_and_refuses_other_users(tmp_path: Path) -> None:
+    """HAProxy and the real etcd accept connections of every user."""
+    etcd_binary()  # there must be one
     haproxy_binary()  # there must be one
     file = tmp_path / "t.yaml"
     nodes = "nodes: [{role: control-plane, count: 2}, {role: etcd}]\netcd: {topology: external}\ntimings: fast\n"
     file.write_text("apiVersion: ha/v1\nkind: Topology\nname: mine\n" + nodes)
     try:
-        up = ha("up", file, "--load-balancer", "haproxy", "--json", home=tmp_path)
+        up = ha("up", file, "--load-balancer", "haproxy", "--engine", "etcd", "--json", home=tmp_path)
         assert up.returncode == 0, up.stderr
         status = ha("status", "--json", home=tmp_path)
         assert status.returncode == 0, status.stdout
         (cluster,) = json.loads(status.stdout)["clusters"]
         (front,) = [node for node in cluster["nodes"] if node["role"] == "load-balancer"]
         assert (cluster["healthy"], front["ready"]) == (True, "True")
+        state = json.loads(up.stdout)
+        api, etcd = state["endpoint"], state["members"]["etcd-1"]
+        for path in ("healthz", "livez", "readyz", "version"):
+            assert _status_for_stranger(f"{api}/{path}") == 200
+        for path in ("api", "metrics", "openapi/v2", "api/v1/secrets"):
+            assert _status_for_stranger(f"{api}/{path}") == 403
+        assert _status_for_stranger(f"{api}/api/v1/nodes/control-plane-1", "-X", "DELETE") == 403
+        admin = state["tls"]["2379"]
+        assert _status_for_stranger(f"{etcd}/v3/kv/put", "-d", '{"key": "YQ=="}') == 0
+        assert _status_for_stranger(f"{etcd.replace(':2379', ':2380')}/members") == 0
+        assert {path.stat().st_mode & 0o777 for path in Path(admin["key"]).parents[:3]} == {0o700}
     finally:
         ha("down", "--all", home=tmp_path)
     assert wait_gone(tmp_path, within_s=2) == []
