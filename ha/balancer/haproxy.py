@@ -58,7 +58,11 @@ def configuration(config: BalancerConfig, address: str, subnet: str) -> str:
     """The configuration file, for HAProxy 2.2 or newer on a node with this address and subnet."""
     interval_ms, timeout_ms = _ms(config.check_interval_s), _ms(config.check_timeout_s)
     recheck_ms = min(_RECHECK_MS, max(1, interval_ms // 4))
-    tls = "" if config.check_tls is None else f" check-ssl verify required ca-file {quote(config.check_tls.authority)}"
+    tls, up_interval_ms = "", interval_ms
+    if config.check_tls is not None:
+        # TLS 1.2 resumes sessions cheaply: see `ha.world.real.tls`.
+        tls = f" check-ssl ssl-max-ver TLSv1.2 verify required ca-file {quote(config.check_tls.authority)}"
+        up_interval_ms = max(interval_ms, timeout_ms)  # HAProxy also uses it as the timeout of the handshake
     servers = "\n".join(f"    server {name} {backend} check{tls}" for name, backend in config.backends.items())
     return f"""\
 global
@@ -86,7 +90,7 @@ backend {_POOL}
     option httpchk
     http-check send meth GET uri {config.check_path} ver HTTP/1.1 hdr Host {address} hdr User-Agent haproxy
     http-check expect status 200
-    default-server inter {interval_ms}ms fastinter {recheck_ms}ms downinter {interval_ms}ms fall {config.fall} \
+    default-server inter {up_interval_ms}ms fastinter {recheck_ms}ms downinter {interval_ms}ms fall {config.fall} \
 rise {config.rise} observe layer4 error-limit 1 on-error fail-check on-marked-down shutdown-sessions
 {servers}
 

@@ -10,6 +10,7 @@ import pytest
 
 from ha.balancer import Config
 from ha.balancer.haproxy import BackendState, configuration, parse_statistics
+from ha.world import Credentials
 from ha.world.real.external_programs import ExternalProgramError, find_haproxy
 
 BACKENDS = {f"control-plane-{i}": f"127.1.0.{9 + i}:6443" for i in (1, 2, 3)}
@@ -47,6 +48,14 @@ def test_configuration_has_the_intervals_of_our_balancer() -> None:
     assert "server control-plane-2 127.1.0.11:6443 check" in text
     assert "bind 127.1.0.9:6443" in text
     assert "source 127.1.9.255" in text, "API servers see that this connection comes from an external program"
+
+
+def test_handshake_of_a_check_gets_the_whole_timeout() -> None:
+    """HAProxy limits it to one interval. With 100 ms it ejected healthy backends on a busy machine."""
+    config = Config(backends=BACKENDS, check_interval_s=0.1, check_timeout_s=0.5, check_tls=Credentials("/a b/ca.crt"))
+    text = configuration(config, "127.1.0.9", "127.1.9.0/24")
+    assert "inter 500ms fastinter 25ms downinter 100ms" in text
+    assert "verify required ca-file '/a b/ca.crt'" in text
 
 
 def test_statistics_contain_the_state_of_every_backend() -> None:
