@@ -124,6 +124,10 @@ class EtcdMachine:
         """Term of the leader that expires leases."""
         self.observers: list[Observer] = []
 
+    @property
+    def size_bytes(self) -> int:
+        return self.store.size_bytes
+
     def apply(self, index: int, command: bytes) -> CommandResult:  # noqa: ARG002  (part of the protocol)
         request = decode(command)
         if request is None:

@@ -128,6 +128,11 @@ class RequestReader:
             if self._head_bytes > 2 * self._limits.header_bytes:
                 self._set_rejection(431, "request header too large")
 
+    def discard(self) -> None:
+        """Free all bodies. Reader and parser refer to each other, and the next garbage collection may be far away."""
+        self.requests.clear()
+        self._body.clear()
+
     def _set_rejection(self, status: int, message: str) -> None:
         self.rejection = Rejection(status, message)
         self.closing = True
@@ -196,6 +201,7 @@ class RequestReader:
             self._peer,
             self.identity,
         )
+        body.clear()
         self.requests.append(Incoming(request, keep_alive, parser.get_http_version() == "1.0"))
         self.closing = not keep_alive
 

@@ -170,6 +170,7 @@ async def _serve_one(stream: Stream, service: _Service) -> None:
             await connection.run()
         finally:
             del service.connections[connection]
+            connection.discard()
         first, takeover, rest = connection.http2_data, connection.takeover, connection.rest
         del connection  # the other protocol keeps its connection for long
         if takeover is not None:
@@ -250,6 +251,9 @@ class _Connection:
     def rest(self) -> bytes:
         """What the client has sent after a request to switch the protocol."""
         return bytes(self._reader.rest)
+
+    def discard(self) -> None:
+        self._reader.discard()
 
     def expire(self) -> None:
         """End the connection, because its deadline has passed."""

@@ -457,16 +457,17 @@ class RaftCore(SyncObjAdapter):
         self.state.restore(unpack(b"".join(snapshot.pieces)))
 
     def compact_log(self) -> None:
-        """Take a snapshot if the log is long. Keep its end for followers that are slightly behind."""
+        """Take a snapshot if the log is long or the state has shrunk. Keep some entries for slow followers."""
         journal, applied = self.journal, self.applied_index
         entries = applied - (journal.snapshot.index if journal.snapshot is not None else 1)
         if (
             not entries
             or journal.is_being_rewritten
-            or not is_snapshot_due(journal, entries, self._timing.snapshot_every)
+            or not (self.state.has_shrunk or is_snapshot_due(journal, entries, self._timing.snapshot_every))
         ):
             return
-        keep = self._timing.snapshot_every // 4 if journal.bytes_since_rewrite < COMPACT_BYTES else 0
+        frees_memory = self.state.has_shrunk or journal.bytes_since_rewrite >= COMPACT_BYTES
+        keep = 0 if frees_memory else self._timing.snapshot_every // 4
         state = pack(self.state.snapshot())
         journal.compact(applied, state, max(journal.first_index, applied - keep))
 

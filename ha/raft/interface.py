@@ -29,6 +29,11 @@ Role: TypeAlias = Literal["leader", "follower", "candidate"]
 class StateMachine(Protocol):
     """The replicated state machine. Deterministic: equal commands in equal order lead to equal states and results."""
 
+    @property
+    def size_bytes(self) -> int:
+        """The approximate size of the state."""
+        ...
+
     def apply(self, index: int, command: bytes) -> object:
         """Apply a command and return the result for its proposer. Must not raise: an exception stops the member."""
         ...

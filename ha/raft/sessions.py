@@ -180,6 +180,10 @@ class Proposals:
 
     # -- the replicated state ------------------------------------------------------------------------------
 
+    @property
+    def size_bytes(self) -> int:
+        return self._machine.size_bytes
+
     def apply(self, index: int, command: bytes) -> None:
         """Apply a request unless it was applied before. If its caller is on this member, wake it with the result."""
         request = _decode_request(command)

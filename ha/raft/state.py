@@ -24,6 +24,7 @@ from ha.raft.membership import decode_admission
 DIGEST_INTERVAL = 64
 """Every member remembers the digests at multiples of this index."""
 MAX_DIGESTS = 256
+LARGE_STATE_BYTES = 16 << 20
 _PLACE = struct.Struct("<QQ")
 
 
@@ -52,6 +53,12 @@ class ReplicatedState:
         self.digest = 0
         self.digests: deque[tuple[int, int]] = deque(maxlen=MAX_DIGESTS)
         """Recent indexes, each with the digest at that index."""
+        self._snapshot_bytes = 0
+
+    @property
+    def has_shrunk(self) -> bool:
+        """Whether the last snapshot, which stays in memory, is large and over four times the size of the state."""
+        return self._snapshot_bytes > LARGE_STATE_BYTES and self._snapshot_bytes > 4 * self._machine.size_bytes
 
     def apply(self, index: int, term: int, command: bytes) -> None:
         """Apply the next entry. The no-op of a new term only changes the digest."""
@@ -67,6 +74,7 @@ class ReplicatedState:
     def snapshot(self) -> Iterator[bytes]:
         """Return the whole state in parts. Equal states give equal bytes."""
         header = _Header(self.digest, sorted(self.disks.items()))
+        self._snapshot_bytes = self._machine.size_bytes
         return chain([_encode(header)], self._machine.snapshot())
 
     def restore(self, parts: Iterator[bytes]) -> None:
@@ -74,6 +82,7 @@ class ReplicatedState:
         header = _decode(next(parts))
         self.digest, self.disks = header.digest, dict(header.disks)
         self._machine.restore(parts)
+        self._snapshot_bytes = self._machine.size_bytes
 
 
 _encode = msgspec.msgpack.Encoder().encode

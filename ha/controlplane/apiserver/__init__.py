@@ -81,7 +81,7 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """The store counts as serving if a linearizable request succeeded within this time."""
     watch_bookmark_period_s: float = 60.0
     watch_log_size: int = 2048
-    """How many changes per kind the watch cache keeps at least."""
+    """How many changes per kind the watch cache keeps at least, unless the objects are very large."""
     compaction_interval_s: float = 300.0
     event_ttl_s: int = 3600
     endpoint: str = ""

@@ -39,6 +39,8 @@ NODE_NAME = "spec.nodeName"
 """The field by which a kubelet selects the Pods that it watches."""
 _REGISTRY = "/registry/"
 _PAGE = 500
+_LOG_BYTES_MAX = 32 << 20
+"""Limits the replaced and deleted objects that the log of one kind keeps in memory."""
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
@@ -77,6 +79,7 @@ class ResourceCache:
         self._paths_on: dict[str, dict[str, None]] = {}  # of Pods, by node
         self._log: list[Change] = []
         self._log_start = 0  # the cursor of the first change in the log
+        self._log_bytes = 0
         self._oldest_revision = 0
         self._changed = trio.Event()
         self._changed_on: dict[str, trio.Event] = {}
@@ -130,7 +133,7 @@ class ResourceCache:
         for entry in self._entries.values():
             self._index(None, entry)
         self._log_start += len(self._log) + 1
-        self._log = []
+        self._log, self._log_bytes = [], 0
         self._oldest_revision = revision
         self._notify()
 
@@ -150,10 +153,9 @@ class ResourceCache:
     def _append(self, change: Change) -> None:
         self._index(change.old, change.new)
         self._log.append(change)
-        if len(self._log) >= 2 * self._log_size:
-            self._oldest_revision = self._log[self._log_size - 1].revision
-            del self._log[: self._log_size]
-            self._log_start += self._log_size
+        self._log_bytes += len(change.old.raw) if change.old else 0
+        while len(self._log) >= 2 * self._log_size or self._log_bytes > _LOG_BYTES_MAX:
+            self._halve_log()
         if self.end % max(1, self._log_size // 2) == 0:
             self._notify()  # so that idle watches of nodes advance before the log drops their position
             return
@@ -162,6 +164,13 @@ class ResourceCache:
             event = self._changed_on.pop(entry.fields.get(NODE_NAME, ""), None) if entry is not None else None
             if event is not None:
                 event.set()
+
+    def _halve_log(self) -> None:
+        count = (len(self._log) + 1) // 2
+        self._oldest_revision = self._log[count - 1].revision
+        self._log_bytes -= sum(len(change.old.raw) for change in self._log[:count] if change.old)
+        del self._log[:count]
+        self._log_start += count
 
     def _notify(self) -> None:
         """Wake all watches."""

@@ -44,6 +44,7 @@ _HEALTH_KEY = b"/registry/health"
 """The key that probes read, as upstream. It does not exist."""
 _COMPACTION_KEY = b"compact_rev_key"
 """Upstream's key. Its version counts compactions and its value is the revision of the last one."""
+COMPACTION_BYTES = 64 << 20
 _LEASE_KEYS_MAX = 1000
 _LEASE_REUSE_SHARE = 0.05
 _LEASE_REUSE_MAX_S = 60.0
@@ -122,6 +123,8 @@ class Store:
         self.served_at_s = float("-inf")
         """When the last linearizable request succeeded, on trio's clock."""
         self.failures: Counter[str] = Counter()
+        self._written_bytes = 0
+        self._grown = trio.Event()
 
     async def get(self, key: str) -> Stored | None:
         """Read one key, linearizably."""
@@ -152,9 +155,17 @@ class Store:
         failure = [RangeRequest(c.key.encode()) for c in checks]
         result = await self._write(self._client.txn(compare, success, failure))
         if result.succeeded:
+            self._written_bytes += sum(len(w.value) for w in writes if w.value)
+            if self._written_bytes > COMPACTION_BYTES:
+                self._grown.set()
             return CommitResult(succeeded=True, revision=result.revision)
         found = [_stored(kv) for r in result.responses if isinstance(r, RangeResult) for kv in r.kvs]
         return CommitResult(succeeded=False, revision=result.revision, current={s.key: s for s in found})
+
+    async def wait_grown(self) -> None:
+        """Wait until this server has written another `COMPACTION_BYTES`."""
+        self._written_bytes, self._grown = 0, trio.Event()
+        await self._grown.wait()
 
     async def grant_lease(self, ttl_s: int) -> int:
         """Return the id of a new lease."""
@@ -251,10 +262,13 @@ async def compact_periodically(store: Store, interval_s: float, log: Callable[..
     the revision of its *previous* turn and remembers the current one. The others learn the new version. So the store
     keeps the history of one to two intervals, even while servers start and stop. The next turn makes up for a
     failed one.
+
+    Unlike upstream, an interval ends early when much was written, because our store keeps its history in memory.
     """
     version, revision = 0, 0
     while True:
-        await trio.sleep(interval_s)
+        with trio.move_on_after(interval_s):
+            await store.wait_grown()
         try:
             version, revision = await store.compact(version, revision)
         except ApiError as error:

@@ -11,6 +11,7 @@ from ha.etcd.api import Compare, PutRequest, RangeRequest
 from ha.etcd.errors import CompactedError, EtcdError, EtcdUnavailableError
 from ha.world import Address
 from ha.world.sim import simulate
+from tests.fakes.world import FakeWorld
 from tests.simulation.etcd.cluster import (
     NAMES,
     TIMEOUT_S,
@@ -307,3 +308,17 @@ async def test_member_with_a_lost_disk_is_a_learner_until_it_is_admitted(autojum
         await start_member(world, configs(world)[other])
         await trio.sleep(10)
         assert not (await client.status(address)).is_learner
+
+
+async def test_a_large_snapshot_is_replaced_when_the_store_has_shrunk(world: FakeWorld, monkeypatch) -> None:
+    monkeypatch.setattr("ha.raft.snapshots.COMPACT_BYTES", 200_000)
+    monkeypatch.setattr("ha.raft.state.LARGE_STATE_BYTES", 100_000)
+    client = client_of(world, *await start_cluster(world, ["a"]))
+    await client.range(b"k")
+    for _ in range(30):
+        revision = await client.put(b"k", bytes(10_000))
+    await trio.sleep(1)
+    assert len(world.disk("a", "etcd").read("raft/journal")) > 300_000
+    await client.compact(revision)
+    await trio.sleep(1)
+    assert len(world.disk("a", "etcd").read("raft/journal")) < 20_000

@@ -28,6 +28,10 @@ class ListMachine:
     def __init__(self) -> None:
         self.commands: list[bytes] = []
 
+    @property
+    def size_bytes(self) -> int:
+        return sum(map(len, self.commands))
+
     def apply(self, _index: int, command: bytes) -> object:
         self.commands.append(command)
         return len(self.commands)

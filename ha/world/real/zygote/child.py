@@ -16,12 +16,14 @@ ends as cleanly as any other.
 
 from __future__ import annotations
 
+import ctypes
 import faulthandler
 import os
 import random
 import signal
 import socket
 import sys
+import time
 import traceback
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -109,6 +111,7 @@ async def _main(spec: ChildSpec) -> int:
         async with trio.open_nursery() as nursery:
             host, zygote = _new_host(spec, log, nursery.start_soon)
             nursery.start_soon(_exit_with_zygote, zygote, log)
+            nursery.start_soon(_return_free_memory)
             program = trio.CancelScope()
             nursery.start_soon(_cancel_on, terminations, program)
             try:
@@ -166,6 +169,16 @@ async def _exit_with_zygote(zygote: ZygoteClient, log: Log) -> None:
     reason = await zygote.run()
     log("process ends with its world", why=reason)
     os._exit(1)
+
+
+async def _return_free_memory(period_s: float = 10.0) -> None:
+    """Return freed memory to the kernel while the process is not busy. glibc returns only the end of the heap."""
+    while True:
+        before_s = time.process_time()
+        await trio.sleep(period_s)
+        is_busy = time.process_time() - before_s > period_s / 10
+        if not is_busy and (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)):
+            trim(0)
 
 
 async def _cancel_on(terminations: AsyncIterator[int], program: trio.CancelScope) -> None:

@@ -163,3 +163,11 @@ async def test_everything_is_read_in_pages_of_one_revision() -> None:
     await cache._read_all()
     assert cache.caches[CONFIG_MAP].size == 1203
     assert cache.revision == etcd.machine.store.revision
+
+
+async def test_the_log_keeps_fewer_changes_of_large_objects() -> None:
+    cache = resource_cache(log_size=1000)
+    for revision in range(1, 51):
+        cache.put(cache.decode(stored("a", revision, text="x" * (1 << 20))))
+    assert cache.cursor_after(17) is None
+    assert [change.revision for change in cache.changes_from(cache.cursor_after(35))] == list(range(36, 51))

@@ -1,5 +1,7 @@
+import pytest
 import trio
 
+from ha.controlplane.apiserver import store
 from ha.etcd.machine import EtcdMachine
 from tests.fakes.apiserver import CONFIGMAPS, api_server, configmap
 from tests.fakes.world import FakeWorld
@@ -34,3 +36,12 @@ async def test_compaction_continues_after_a_failed_turn(world: FakeWorld) -> Non
         await trio.sleep(200)
         assert api.etcd.machine.store.compact_revision > 0
         assert any("compact" in message for _, _, _, message, _ in world.logs)
+
+
+async def test_large_writes_end_the_interval_early(world: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(store, "COMPACTION_BYTES", 100_000)
+    async with api_server(world) as api:
+        await api.post(CONFIGMAPS, configmap("a"))
+        for number in range(50):
+            await api.put(f"{CONFIGMAPS}/a", configmap("a", text=f"{number:20000}"))
+        assert api.etcd.machine.store.size_bytes < 300_000
