@@ -6,10 +6,15 @@ errors.
 
 from __future__ import annotations
 
+from copy import deepcopy
 from typing import Any
 
 import jsonpatch
-from jsonpointer import JsonPointerException
+import orjson
+from jsonpointer import JsonPointerException, resolve_pointer
+
+_COPIED_BYTES_MAX = 3 << 20
+"""As upstream. Each copy can double the document."""
 
 
 class PatchError(Exception):
@@ -38,10 +43,17 @@ def json_patch(document: Any, operations: object) -> Any:  # noqa: ANN401  (any 
     if not isinstance(operations, list):
         raise PatchSyntaxError("a JSON patch is an array of operations")
     try:
-        patch = jsonpatch.JsonPatch(operations)
+        steps = [jsonpatch.JsonPatch([operation]) for operation in deepcopy(operations)]
     except (jsonpatch.InvalidJsonPatch, JsonPointerException, TypeError, AttributeError) as error:
         raise PatchSyntaxError(str(error)) from error
+    patched, copied_bytes = deepcopy(document), 0
     try:
-        return patch.apply(document)
-    except (jsonpatch.JsonPatchException, JsonPointerException, TypeError) as error:
+        for operation, step in zip(operations, steps, strict=True):
+            if operation["op"] == "copy" and isinstance(operation.get("from"), str):
+                copied_bytes += len(orjson.dumps(resolve_pointer(patched, operation["from"])))
+                if copied_bytes > _COPIED_BYTES_MAX:
+                    raise PatchError(f"the patch copies more than {_COPIED_BYTES_MAX} bytes")
+            patched = step.apply(patched, in_place=True)
+    except (jsonpatch.JsonPatchException, JsonPointerException, RecursionError, TypeError) as error:
         raise PatchError(str(error)) from error
+    return patched

@@ -108,3 +108,32 @@ async def _status(api: Api, requests: RequestGenerator, number: int) -> int:
     response = await api.client.request(method, path, body=body, headers=headers, timeout_s=60)
     assert response.status < 500, (number, method, path, headers, body[:2000], response.body[:2000])
     return response.status
+
+
+COPY = {"op": "copy", "from": "/metadata", "path": "/metadata/a"}
+HOSTILE = {
+    "open lists": b"[" * 200_000,
+    "deep lists": b"[" * 200_000 + b"]" * 200_000,
+    "deep objects": b'{"a":' * 1000 + b"1" + b"}" * 1000,
+    "deep YAML": b"- " * 200_000,
+    "YAML aliases": b"a: &a [*a]",
+    "YAML tags": b"a: !!bool x",
+    "long number": b"[" + b"1" * 5000,
+    "deepening copies": orjson.dumps([COPY] * 300),
+    "doubling copies": orjson.dumps([{**COPY, "path": f"/metadata/a{i}"} for i in range(60)]),
+}
+
+
+@pytest.mark.parametrize("name", HOSTILE)
+async def test_a_hostile_body_is_rejected(world: FakeWorld, name: str) -> None:
+    async with api_server(world) as api:
+        for content_type in CONTENT_TYPES:
+            method, path = "PATCH" if "patch" in content_type else "PUT", "/api/v1/namespaces/default?fieldManager=m"
+            response = await api.request(method, path, HOSTILE[name], content_type=content_type)
+            assert 400 <= response.status < 500, (content_type, response.body[:300])
+
+
+async def test_an_object_can_be_sent_as_yaml(world: FakeWorld) -> None:
+    async with api_server(world) as api:
+        await api.request("POST", "/api/v1/namespaces", b"metadata: {name: a}", content_type="application/yaml")
+        await api.get("/api/v1/namespaces/a")

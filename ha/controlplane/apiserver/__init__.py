@@ -1,7 +1,7 @@
 """kube-apiserver: the Kubernetes API. It is the only client of the store.
 
     server, routing, negotiation, handlers, subresources    from an HTTP request to its response
-    decoding, typecheck, patching                           from JSON to an object of its kind
+    parsing, decoding, typecheck, patching                  from JSON to an object of its kind
     applying, ownership                                     server-side apply
     registry, deletion, eviction                            writes
     admission, limiting, priority, quota, validation        what may be written

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import msgspec
-import orjson
-import yaml
 
 from ha.controlplane.apiserver.list_options import parse_flag
 from ha.controlplane.apiserver.ownership import Manager
+from ha.controlplane.apiserver.parsing import parse_yaml
 from ha.http import Request
 from ha.kube import errors
 from ha.kube.errors import Cause
@@ -32,7 +31,7 @@ def parse_apply(request: Request, subresource: str) -> ApplyRequest:
     if len(name) > _MANAGER_LENGTH_MAX or not name.isprintable():
         why = f"must be printable, with at most {_MANAGER_LENGTH_MAX} characters"
         raise errors.invalid(_OPTIONS, "", [Cause.invalid("fieldManager", name, why)])
-    config = _decode(request.body)
+    config = parse_yaml(request.body)
     if not isinstance(config, dict):
         raise errors.bad_request("error decoding YAML: the configuration is not an object")
     metadata = config.get("metadata")
@@ -51,27 +50,3 @@ def manager_of(request: Request, subresource: str) -> Manager:
 def names_manager(request: Request) -> bool:
     """Report whether the client names itself as field manager."""
     return "fieldManager=" in request.target
-
-
-def _decode(body: bytes) -> object:
-    """Decode YAML. Nearly all clients send JSON, which is faster to decode."""
-    try:
-        return orjson.loads(body)
-    except orjson.JSONDecodeError:
-        pass
-    try:
-        if any(isinstance(event, yaml.AliasEvent) for event in yaml.parse(body, _Loader)):
-            raise errors.bad_request("error decoding YAML: aliases are not supported")
-        decoded = yaml.load(body, _Loader)  # noqa: S506  (a safe loader)
-        return orjson.loads(orjson.dumps(decoded, option=orjson.OPT_NON_STR_KEYS))
-    except (yaml.YAMLError, TypeError, ValueError) as error:
-        raise errors.bad_request(f"error decoding YAML: {error}") from error
-
-
-class _Loader(yaml.CSafeLoader):
-    """Loads only the types that JSON has. So a date stays a string."""
-
-    yaml_implicit_resolvers = {  # noqa: RUF012  (declared by the base class)
-        first: [(tag, pattern) for tag, pattern in resolvers if tag != "tag:yaml.org,2002:timestamp"]
-        for first, resolvers in yaml.CSafeLoader.yaml_implicit_resolvers.items()
-    }

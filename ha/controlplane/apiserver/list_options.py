@@ -70,7 +70,7 @@ class ContinueToken(msgspec.Struct, frozen=True):
             raise _bad_token("illegal base64 data") from error
         try:
             body = json.loads(raw.decode("latin-1"))
-        except ValueError as error:
+        except (RecursionError, ValueError) as error:
             raise _bad_token(go_json_error(raw)) from error
         match body:
             case {"v": "meta.k8s.io/v1", "rv": int(revision), "start": str(start)} if start and revision:

@@ -1,4 +1,4 @@
-"""Bodies of requests and responses. Requests are JSON or protobuf, responses always JSON.
+"""Bodies of requests and responses. Requests are JSON, YAML or protobuf, responses always JSON.
 
 The Accept header also names the form of the objects in a response. kubectl prefers a Table (``as=Table``) to complete
 objects. The server ignores other formats and forms, and responds with 406 if the client accepts nothing else.
@@ -15,6 +15,7 @@ import msgspec
 import orjson
 
 from ha.controlplane.apiserver import protobuf
+from ha.controlplane.apiserver.parsing import limit_depth, parse_json, parse_yaml
 from ha.http import Request, Response
 from ha.kube import errors
 from ha.kube.errors import ApiError, Cause
@@ -125,15 +126,17 @@ def decode_body(request: Request, kind: str) -> object:
     media_type = media_type_of(request)
     if media_type == protobuf.MEDIA_TYPE:
         try:
-            return protobuf.decode_protobuf(request.body, kind)
-        except ValueError as error:
+            return limit_depth(protobuf.decode_protobuf(request.body, kind))
+        except (RecursionError, ValueError) as error:
             raise errors.bad_request(
                 f"the object provided is unrecognized (must be of type {kind}): {error} ({_excerpt(request.body)})",
             ) from error
+    if media_type == "application/yaml":
+        return parse_yaml(request.body)
     if media_type not in {"", "application/json"}:
         raise errors.unsupported_media_type()
     try:
-        return orjson.loads(request.body)
+        return parse_json(request.body)
     except orjson.JSONDecodeError as error:
         raise errors.bad_request(
             f"the object provided is unrecognized (must be of type {kind}): couldn't get version/kind; "
@@ -196,7 +199,9 @@ def go_json_error(raw: bytes) -> str:
     """Describe invalid JSON in the words of Go's ``encoding/json``, which upstream's messages contain."""
     text = raw.decode("latin-1")
     try:
-        json.loads(text)
+        json.loads(text, parse_int=float)  # an int has a limit of digits
+    except RecursionError:
+        return "exceeded max depth"
     except json.JSONDecodeError as error:
         if error.pos >= len(text) or error.msg.startswith("Unterminated"):
             return "unexpected end of JSON input"

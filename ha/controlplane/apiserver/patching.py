@@ -7,6 +7,7 @@ from collections.abc import Callable
 import orjson
 
 from ha.controlplane.apiserver.negotiation import PATCH_TYPES, STRATEGIC_MERGE, media_type_of
+from ha.controlplane.apiserver.parsing import limit_depth, parse_json
 from ha.http import Request
 from ha.kube import errors
 from ha.kube.custom_kinds import CustomKind
@@ -28,7 +29,7 @@ def parse_patch(request: Request, kind: Kind) -> Callable[[Object], Object]:
             )
         raise errors.unsupported_media_type()
     try:
-        patch = orjson.loads(request.body)
+        patch = parse_json(request.body)
     except orjson.JSONDecodeError as error:
         raise errors.bad_request(f"error decoding patch: {error}") from error
     if media_type == "application/json-patch+json":
@@ -56,4 +57,5 @@ def _apply_json_patch(old: Object, patch: object) -> Object:
         raise errors.unprocessable() from error
     if not isinstance(patched, dict):
         raise errors.unprocessable()
+    limit_depth(patched)
     return patched
