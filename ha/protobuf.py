@@ -10,6 +10,7 @@ Pure, and safe for untrusted input: a malformed message raises MalformedError.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
@@ -66,6 +67,8 @@ def to_signed(value: int) -> int:
 
 def _read_varint(data: bytes, at: int, end: int) -> tuple[int, int]:
     """Return a number, and the position after it."""
+    if at < end and data[at] < 0x80:
+        return data[at], at + 1
     value = shift = 0
     for position in range(at, min(at + 10, end)):
         byte = data[position]
@@ -76,6 +79,7 @@ def _read_varint(data: bytes, at: int, end: int) -> tuple[int, int]:
     raise MalformedError("unexpected EOF" if end < at + 10 else "integer overflow")
 
 
+@lru_cache(maxsize=1024)  # responses repeat their ids, revisions and lengths
 def encode_varint(value: int) -> bytes:
     """Encode a number of up to 64 bits. A negative one takes ten bytes."""
     if 0 <= value < 0x80:
@@ -109,8 +113,7 @@ class _Field(NamedTuple):
     name: str
     type: _Type
     is_list: bool
-    encode: Callable[[Any], bytes]
-    """Returns the whole field."""
+    tag: bytes
 
 
 class Messages:
@@ -126,7 +129,8 @@ class Messages:
         self._types |= {kind.__name__: self._message(kind) for kind in table}
         self._fields = {kind: dict(map(self._field, text.split(","))) if text else {} for kind, text in table.items()}
         self._encoders = {
-            kind: [(field.name, field.encode) for field in fields.values()] for kind, fields in self._fields.items()
+            kind: [(field.name, field.tag, field.type.encode, field.is_list) for field in fields.values()]
+            for kind, fields in self._fields.items()
         }
 
     def decode(self, kind: type[_T], data: bytes) -> _T:
@@ -134,8 +138,15 @@ class Messages:
         return self._decode(kind, data, slice(0, len(data)), 0)
 
     def encode(self, message: msgspec.Struct) -> bytes:
-        encoders = self._encoders[type(message)]
-        return b"".join([encode(value) for name, encode in encoders if (value := getattr(message, name))])
+        parts: list[bytes] = []
+        for name, tag, encode, is_list in self._encoders[type(message)]:
+            if value := getattr(message, name):
+                if is_list:
+                    for item in value:
+                        parts += (tag, encode(item))
+                else:
+                    parts += (tag, encode(value))
+        return b"".join(parts)
 
     def _decode(self, kind: type[_T], data: bytes, at: slice, depth: int) -> _T:
         if depth > _DEPTH_MAX:
@@ -169,12 +180,8 @@ class Messages:
     def _field(self, text: str) -> tuple[int, _Field]:
         number, name, type_name = text.split()
         type_ = self._types[type_name.removesuffix("*")]
-        tag, encode = encode_varint(int(number) << 3 | (0 if type_.is_number else 2)), type_.encode
-        if type_name.endswith("*"):
-            field = _Field(name, type_, True, lambda values: b"".join([tag + encode(value) for value in values]))
-        else:
-            field = _Field(name, type_, False, lambda value: tag + encode(value))
-        return int(number), field
+        tag = encode_varint(int(number) << 3 | (0 if type_.is_number else 2))
+        return int(number), _Field(name, type_, type_name.endswith("*"), tag)
 
 
 def _with_length(data: bytes) -> bytes:

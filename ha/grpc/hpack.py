@@ -59,7 +59,7 @@ class HpackError(Exception):
 class HeaderDecoder:
     """Decodes the header blocks of one connection, in order. `list_bytes` limits the headers of one block."""
 
-    __slots__ = ("_list_bytes", "_max_bytes", "_size_bytes", "_table")
+    __slots__ = ("_list_bytes", "_max_bytes", "_repeated", "_size_bytes", "_table")
 
     def __init__(self, *, list_bytes: int) -> None:
         self._list_bytes = list_bytes
@@ -68,9 +68,13 @@ class HeaderDecoder:
         self._size_bytes = 0
         """Size of the dynamic table."""
         self._max_bytes = TABLE_BYTES
+        self._repeated: tuple[bytes, list[Header]] | None = None
+        """The last block and its headers, unless it changed the table. Calls of one method often have equal blocks."""
 
     def decode(self, block: bytes) -> list[Header]:
         """Return the headers in a complete block. Raises HpackError."""
+        if self._repeated is not None and self._repeated[0] == block:
+            return self._repeated[1]
         try:
             return self._decode(block)
         except IndexError as error:
@@ -78,6 +82,7 @@ class HeaderDecoder:
 
     def _decode(self, block: bytes) -> list[Header]:
         headers: list[Header] = []
+        self._repeated = block, headers
         size_bytes = at = 0
         while at < len(block):
             first = block[at]
@@ -111,6 +116,7 @@ class HeaderDecoder:
 
     def _evict(self) -> None:
         """Remove the oldest entries. An entry that exceeds the whole table empties it (section 4.4)."""
+        self._repeated = None  # every change of the table ends here
         while self._size_bytes > self._max_bytes:
             self._size_bytes -= _size(self._table.pop())
 

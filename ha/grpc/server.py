@@ -1,8 +1,9 @@
 """Serves gRPC calls on one HTTP/2 connection.
 
-One task per connection receives, and every call has a task of its own. So a call can wait for the store while others
-continue. There is at most one task that sends. It starts when there is output, so an idle connection has only one task,
-and the responses of calls that end together share one write.
+One task per connection receives, and every call runs in a worker task. So a call can wait for the store while others
+continue. A new task is a large part of the cost of a call, so workers wait for further calls until the connection ends.
+There is at most one task that sends. It starts when there is output, so the responses of calls that end together share
+one write.
 
 A method is a function of its `Call`. It is cancelled when the client resets the stream, when the time in its
 ``grpc-timeout`` is over, and when the connection ends. A `StatusError` ends the call with this status. Any other
@@ -66,7 +67,8 @@ class Call:
         self._messages: deque[bytes] = deque()
         self._error: StatusError | None = None
         self._ended = self._has_headers = False
-        self._received = trio.lowlevel.ParkingLot()
+        self._received: trio.lowlevel.ParkingLot | None = None
+        """Created by the first wait. Most calls have their only message before they start."""
 
     async def receive(self) -> bytes | None:
         """Return the client's next message, or None if it sends no more. Raises StatusError."""
@@ -75,10 +77,12 @@ class Call:
                 raise self._error
             if self._ended:
                 return None
+            if self._received is None:
+                self._received = trio.lowlevel.ParkingLot()
             await self._received.park()
         message = self._messages.popleft()
         self._connection.buffered_bytes -= len(message)
-        if not self._messages:
+        if not self._messages and not self._ended:
             self._core.open_window(self._stream_id)
             self._connection.flush()
         return message
@@ -107,13 +111,15 @@ class Call:
                 self._discard()
         if not self._messages and self._error is None:
             self._core.open_window(self._stream_id)  # for the rest of an incomplete message
-        self._received.unpark_all()
+        if self._received:
+            self._received.unpark_all()
 
     def end(self, code: int, message: str) -> None:
         """End the call after the messages that were sent."""
         trailers = encode_trailers(code, message)
         self._core.end(self._stream_id, trailers if self._has_headers else RESPONSE_HEADERS + trailers)
-        self._discard()
+        if self._buffer or self._messages:
+            self._discard()
 
     def _split(self) -> None:
         """Take complete messages out of the buffer."""
@@ -178,6 +184,9 @@ class _Connection:
         self._methods = methods
         self._log = log
         self._calls: dict[int, Call] = {}
+        self._unserved: deque[tuple[int, Call, Method]] = deque()
+        """Calls whose workers have not run yet."""
+        self._idle_workers = trio.lowlevel.ParkingLot()
         self._is_writing = False
         self._nursery: trio.Nursery
 
@@ -244,7 +253,7 @@ class _Connection:
             self._calls[stream_id].feed(data, ended=ended)
 
     def _begin(self, stream_id: int, headers: Mapping[str, str]) -> None:
-        """Start the task of a call."""
+        """Pass a new call to a worker."""
         if headers.get(":method") != "POST" or not headers.get("content-type", "").startswith("application/grpc"):
             self.core.end(stream_id, _NOT_GRPC)
             return
@@ -254,7 +263,14 @@ class _Connection:
             self.core.end(stream_id, RESPONSE_HEADERS + encode_trailers(error.code, error.message))
             return
         call = self._calls[stream_id] = Call(self, stream_id, headers, timeout_s)
-        self._nursery.start_soon(self._serve, stream_id, call, self._methods.get(headers[":path"], _reject))
+        self._unserved.append((stream_id, call, self._methods.get(headers[":path"], _reject)))
+        if not self._idle_workers.unpark():
+            self._nursery.start_soon(self._work)
+
+    async def _work(self) -> None:
+        while True:
+            await self._serve(*self._unserved.popleft())
+            await self._idle_workers.park()
 
     async def _serve(self, stream_id: int, call: Call, method: Method) -> None:
         code, message = DEADLINE_EXCEEDED, "context deadline exceeded"

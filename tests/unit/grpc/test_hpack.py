@@ -157,3 +157,10 @@ def test_size_of_the_headers_is_limited() -> None:
 def test_encoded_headers_can_be_decoded() -> None:
     headers = [("a", ""), ("b", "x" * 126), ("c", "x" * 127), ("d", "x" * 128), ("e", "x" * 3000)]
     assert decoder().decode(encode_headers(headers)) == headers
+
+
+def test_repeated_block_follows_the_changes_of_the_table() -> None:
+    decoder = HeaderDecoder(list_bytes=1000)
+    add_a, add_b, newest, third = b"\x40\x01a\x011", b"\x40\x01b\x012", b"\xbe", b"\xc0"
+    blocks = [add_a, newest, newest, add_b, add_b, newest, third]
+    assert "".join(name for block in blocks for name, _ in decoder.decode(block)) == "aaabbba"
