@@ -51,6 +51,7 @@ nav:
       - Architecture: explanation/architecture.md
       - The two worlds: explanation/worlds.md
       - Questions of operators: explanation/questions.md
+      - How fast is the store?: explanation/store-throughput.md
       - Checkers: explanation/checkers.md
       - TLS: explanation/tls.md
       - Limits: explanation/limits.md

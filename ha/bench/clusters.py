@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -47,13 +47,18 @@ def with_real_etcd(topology: Topology, name: str) -> Topology:
 
 @asynccontextmanager
 async def running_cluster(
-    topology: Topology, directory: Path, *, emit: Callable[[Event], None] | None = None
+    topology: Topology, directory: Path, *, emit: Callable[[Event], None] | None = None, spare_nodes: Sequence[str] = ()
 ) -> AsyncIterator[RunningCluster]:
-    """A cluster that is ready until the context ends. `emit` gets its events. Raises NotReadyError."""
+    """A cluster that is ready until the context ends. `emit` gets its events. Raises NotReadyError.
+
+    `spare_nodes` exist in its world, but are no part of it.
+    """
     begun_s = trio.current_time()
     nodes = list(topology.node_roles)
     async with AsyncExitStack() as stack:
-        world = await stack.enter_async_context(worlds.real(nodes=nodes, directory=directory, seed=_SEED))
+        world = await stack.enter_async_context(
+            worlds.real(nodes=[*nodes, *spare_nodes], directory=directory, seed=_SEED)
+        )
         layout = plan(
             topology,
             {node: world.address(node) for node in nodes},

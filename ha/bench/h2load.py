@@ -17,7 +17,8 @@ from pathlib import Path
 from ha.bench.measure import CannotMeasureError
 from ha.world import Address
 
-_WARM_UP_MS = 100
+WARM_UP_S = 0.2
+"""Clients connect and send for this long before their requests count."""
 _DATA = re.compile(r"\((\d+)\) data$", re.MULTILINE)
 
 
@@ -28,6 +29,8 @@ class Request:
     path: str
     body: bytes
     grpc: bool
+    is_multiplexed: bool = False
+    """Whether the gRPC clients of a server share one connection."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +52,7 @@ def send(request: Request, servers: Sequence[Address], *, clients: int, duration
     flags = ["--header=content-type: application/grpc", "--header=te: trailers"]
     if not request.grpc:
         flags = ["--h1", "--header=content-type: application/json"]
+    concurrency = "--max-concurrent-streams" if request.is_multiplexed else "--clients"
     before_s = _children_cpu_s()
     latencies_s: list[float] = []
     with tempfile.TemporaryDirectory() as directory:
@@ -60,9 +64,9 @@ def send(request: Request, servers: Sequence[Address], *, clients: int, duration
             command = [
                 program,
                 *flags,
-                f"--clients={len(range(i, clients, len(servers)))}",
+                f"{concurrency}={len(range(i, clients, len(servers)))}",
                 f"--duration={round(1000 * duration_s)}ms",
-                f"--warm-up-time={_WARM_UP_MS}ms",
+                f"--warm-up-time={round(1000 * WARM_UP_S)}ms",
                 f"--data={body}",
                 f"--log-file={log}",
                 f"http://{server}{request.path}",
@@ -79,9 +83,10 @@ def _latencies_s(process: subprocess.Popen[str], log: Path) -> list[float]:
     output, _ = process.communicate()
     lines = [line.split("\t") for line in log.read_text().splitlines()] if log.exists() else []
     received = _DATA.search(output)
+    errors = sorted({status for _, status, _ in lines} - {"200", "0"})  # 0: the headers arrived during the warm-up
     # A gRPC method that fails has status 200 too, but no body.
-    if process.returncode or received is None or not int(received[1]) or any(line[1] != "200" for line in lines):
-        raise CannotMeasureError(f"h2load failed: {output[-500:]}")
+    if process.returncode or received is None or not int(received[1]) or errors:
+        raise CannotMeasureError(f"h2load failed (statuses: {errors}): {output[-500:]}")
     return [int(latency_us) / 1e6 for _, _, latency_us in lines]
 
 

@@ -1,8 +1,8 @@
 """How many requests per second a store serves, compared with the real etcd.
 
 Both stores run next to each other on loopback, with equal topologies. While one is measured, the other idles. Each is
-asked through its fastest API: ours by JSON over HTTP/1.1, the real etcd by gRPC. Clients work in a closed loop
-(`ha.bench.h2load`), on one connection each. They all use the leader, or are spread over the members like API servers.
+measured through two APIs, and the faster one counts. Clients work in a closed loop (`ha.bench.h2load`), and all send
+the same request. They use the leader, or are spread over the members like API servers.
 Between rounds both stores are compacted, as an API server does.
 
 Tables show how busy the clients were, and the processor time of the members per request: where all share two cores,
@@ -12,7 +12,7 @@ requests per second mean little without them.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median, quantiles
@@ -20,7 +20,7 @@ from statistics import median, quantiles
 import msgspec
 import trio
 
-from ha.bench import h2load
+from ha.bench import busy, h2load
 from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.cluster.cluster import NotReadyError
@@ -40,6 +40,9 @@ _READY_S = 60.0
 _TIMEOUT_S = 10.0
 _SEED = 1
 _OURS, _ETCD = "ours", "etcd"
+_JSON, _GRPC, _MULTIPLEXED = "JSON", "gRPC", "gRPC, shared"
+_APIS = {_OURS: (_JSON, _MULTIPLEXED), _ETCD: (_GRPC, _MULTIPLEXED)}
+"""The fastest API with one connection per client, and with one for all. etcd's JSON gateway only translates to gRPC."""
 _PATHS: dict[StoreOperation, str] = {
     "put": "/v3/kv/put",
     "read": "/v3/kv/range",
@@ -54,7 +57,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class _Figures(msgspec.Struct, frozen=True):
-    """One case on one store in one round."""
+    """One case on one API of a store in one round."""
 
     per_s: float
     p50_ms: float
@@ -65,7 +68,8 @@ class _Figures(msgspec.Struct, frozen=True):
     """Processor time of all members, per request."""
 
 
-_ByStore = dict[str, _Figures]
+_ByStore = dict[str, dict[str, _Figures]]
+"""By store, then by API."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,11 +114,14 @@ def _run(spec: StoreThroughput, session: Session[_ByStore]) -> None:
                 stores = {_OURS: ours, _ETCD: etcd}
                 for i, title in session.pending():
                     found = {
-                        name: await _measure(stores[name], cases[title], spec.duration_s)
+                        name: {
+                            api: await _measure(stores[name], api, cases[title], spec.duration_s)
+                            for api in rotated(_APIS[name], i)
+                        }
                         for name in rotated((_OURS, _ETCD), i)
                     }
                     session.record(i, title, found)
-                    one, other = found[_OURS].per_s, found[_ETCD].per_s
+                    one, other = (max(api.per_s for api in found[name].values()) for name in stores)
                     session.listener.note(f"ours {one:.0f}/s, etcd {other:.0f}/s: {one / other:.2f} x")
                     if title == spec.cases[-1].title:
                         await _compact(ours)
@@ -129,7 +136,7 @@ def _run(spec: StoreThroughput, session: Session[_ByStore]) -> None:
 @asynccontextmanager
 async def _filled_store(topology: Topology, directory: Path, spec: StoreThroughput) -> AsyncIterator[_Store]:
     """A store that serves and holds every key."""
-    async with running_cluster(topology, directory) as up:
+    async with running_cluster(topology, directory, spare_nodes=busy.NODES) as up:
         store = _Store(up, _requests(spec))
         async with aclosing(store.client(await store.leader())) as client:
             for message in store.requests["put"]:
@@ -152,29 +159,32 @@ def _requests(spec: StoreThroughput) -> dict[StoreOperation, list[PutRequest | R
     }
 
 
-async def _measure(store: _Store, case: ThroughputCase, duration_s: float) -> _Figures:
+async def _measure(store: _Store, api: str, case: ThroughputCase, duration_s: float) -> _Figures:
     """The figures of one case on one store."""
     servers = [await store.leader()] if case.ask == "leader" else list(store.up.layout.members.values())
-    message, is_real = store.requests[case.operation][0], store.up.engine == _ETCD
+    message, is_grpc = store.requests[case.operation][0], api != _JSON
     request = h2load.Request(
-        path=(_METHODS if is_real else _PATHS)[case.operation],
-        body=MESSAGES.encode(message) if is_real else _encode(message),
-        grpc=is_real,
+        path=(_METHODS if is_grpc else _PATHS)[case.operation],
+        body=MESSAGES.encode(message) if is_grpc else _encode(message),
+        grpc=is_grpc,
+        is_multiplexed=api == _MULTIPLEXED,
     )
-    members_s = await store.members_s()
-    load = await trio.to_thread.run_sync(
-        lambda: h2load.send(request, servers, clients=case.clients, duration_s=duration_s)
-    )
-    members_s = await store.members_s() - members_s
+    async with busy.cores(store.up.world) if case.cores == "busy" else nullcontext():
+        members_s = await store.members_s()
+        load = await trio.to_thread.run_sync(
+            lambda: h2load.send(request, servers, clients=case.clients, duration_s=duration_s)
+        )
+        members_s = await store.members_s() - members_s
     amount = len(load.latencies_s)
     if amount < 2:
         raise CannotMeasureError(f"{store.up.engine}: {case.title}: only {amount} responses in {duration_s} s")
+    loaded_s = duration_s + h2load.WARM_UP_S
     return _Figures(
         per_s=amount / duration_s,
         p50_ms=1000 * median(load.latencies_s),
         p99_ms=1000 * quantiles(load.latencies_s, n=100)[-1],
-        clients_share=load.clients_cpu_s / duration_s,
-        members_us=1e6 * members_s / amount,
+        clients_share=load.clients_cpu_s / loaded_s,
+        members_us=1e6 * members_s / loaded_s * duration_s / amount,
     )
 
 
@@ -189,9 +199,15 @@ async def _compact(store: _Store) -> None:
         raise CannotMeasureError(f"{store.up.engine}: compaction: {response.status} {response.body[:200]!r}")
 
 
+def _fastest(session: Session[_ByStore], title: str, store: str) -> tuple[str, list[_Figures]]:
+    """Return the API with the highest median in a case, and its figures of each round."""
+    rounds = {api: [figures[store][api] for figures in session.figures(title)] for api in _APIS[store]}
+    return max(rounds.items(), key=lambda item: median(one.per_s for one in item[1]))
+
+
 def _summarize(spec: StoreThroughput, session: Session[_ByStore]) -> Measured:
     def per_s(title: str, store: str) -> list[float]:
-        return [figures[store].per_s for figures in session.figures(title)]
+        return [one.per_s for one in _fastest(session, title, store)[1]]
 
     rows = [
         row(
@@ -210,11 +226,12 @@ def _summarize(spec: StoreThroughput, session: Session[_ByStore]) -> Measured:
 
 def _table(session: Session[_ByStore], store: str) -> FigureTable:
     def middle(title: str, figure: Callable[[_Figures], float], digits: int = 0) -> float:
-        return round(median(figure(figures[store]) for figures in session.figures(title)), digits)
+        return round(median(map(figure, _fastest(session, title, store)[1])), digits)
 
     rows: list[list[str | float | int | None]] = [
         [
             title,
+            _fastest(session, title, store)[0],
             middle(title, lambda one: one.p50_ms, 2),
             middle(title, lambda one: one.p99_ms, 2),
             middle(title, lambda one: one.members_us),
@@ -226,13 +243,14 @@ def _table(session: Session[_ByStore], store: str) -> FigureTable:
         title=f"Cost of a request: {store}",
         note="Medians over the rounds. The processor time is that of all members together. The clients are one thread: "
         "near 100 % of a core they are the limit.",
-        columns=["", "p50 ms", "p99 ms", "members, core µs", "clients, % of a core"],
+        columns=["", "API", "p50 ms", "p99 ms", "members, core µs", "clients, % of a core"],
+        figures_from=2,
         rows=rows,
     )
 
 
 MEASURE = Measure(
-    reference="the real etcd through its JSON gateway, which costs it more than gRPC would",
+    reference="the real etcd through gRPC. Each store counts with the faster of two APIs",
     figures=_ByStore,
     cases=lambda spec: [case.title for case in spec.cases],
     run=_run,

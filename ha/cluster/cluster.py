@@ -82,7 +82,7 @@ class Cluster:
         task_status.started()
         async with trio.open_nursery() as nursery:
             async for node, exited in exits:
-                if exited.name == self.plan.nodes[node].process and node not in self._off:
+                if node in self.plan.nodes and exited.name == self.plan.nodes[node].process and node not in self._off:
                     nursery.start_soon(self._restart, node)
 
     async def _restart(self, node: str) -> None:

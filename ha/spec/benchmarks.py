@@ -423,13 +423,17 @@ class ThroughputCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
         Literal["leader", "all"],
         Meta(description="The members that clients use: the leader, which saves a hop, or all of them equally."),
     ] = "leader"
+    cores: Annotated[
+        Literal["quiet", "busy"], Meta(description="busy: one endless computation per core competes with the store.")
+    ] = "quiet"
     at_least: Annotated[
         _Factor | None, Meta(description="Target: our throughput, as a multiple of that of the real etcd.")
     ] = None
 
     @property
     def title(self) -> str:
-        return f"{self.clients} x {self.operation}" + (", all members" if self.ask == "all" else "")
+        members = ", all members" if self.ask == "all" else ""
+        return f"{self.clients} x {self.operation}{members}" + (", busy" if self.cores == "busy" else "")
 
 
 class StoreThroughput(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -439,8 +443,8 @@ class StoreThroughput(TimedBenchmark, frozen=True, forbid_unknown_fields=True, k
 
     topology: Annotated[str, Meta(description=f"Nodes of role etcd only. {_REFERENCE}")]
     cases: Annotated[list[ThroughputCase], Meta(min_length=1, description="The loads.")]
-    duration_s: Annotated[Period, Meta(description="Duration of each case, in each round and for each store.")] = field(
-        name="duration", default=2.0
+    duration_s: Annotated[Period, Meta(description="Duration of each case, in each round, for each store and API.")] = (
+        field(name="duration", default=2.0)
     )
     value_bytes: Annotated[int, Meta(ge=1, le=1_000_000, description="The size of each value.")] = 1024
     keys: Annotated[int, Meta(ge=1, le=100_000, description="The number of keys, all written in advance.")] = 1000

@@ -24,13 +24,13 @@ question: How much is it?
 measure: store-throughput
 topology: etcd-3
 timings: upstream
-rounds: 2
+rounds: 1
 duration: 300ms
 value_bytes: 64
 keys: 20
 cases:
   - {operation: put, clients: 4, at_least: 0.000001}
-  - {operation: read, clients: 6, ask: all}
+  - {operation: read, clients: 6, ask: all, cores: busy}
   - {operation: serializable-read, clients: 1, at_least: 1000000}
 """
 
@@ -44,15 +44,15 @@ def test_a_store_is_compared_with_the_real_etcd(tmp_path: Path) -> None:
     done = ha("bench", file, "--json", "--out", out)
     assert done.returncode == 1, done.stderr
     result = msgspec.convert(json.loads(done.stdout), BenchmarkResult)
-    assert [row.name for row in result.rows] == ["4 x put", "6 x read, all members", "1 x serializable-read"]
+    assert [row.name for row in result.rows] == ["4 x put", "6 x read, all members, busy", "1 x serializable-read"]
     assert [row.met for row in result.rows] == [True, None, False]
     for row in result.rows:
-        assert len(row.ours_rounds) == len(row.reference_rounds) == 2
+        assert len(row.ours_rounds) == len(row.reference_rounds) == 1
         assert min(*row.ours_rounds, *row.reference_rounds) > 10
     assert result.versions["etcd"].startswith("3.")
     for table in result.tables:
         for line in table.rows:
-            p50_ms, p99_ms, members_us, clients_share = map(float, line[1:])  # type: ignore[arg-type]
+            p50_ms, p99_ms, members_us, clients_share = map(float, line[2:])  # type: ignore[arg-type]
             assert 0 < p50_ms <= p99_ms
             assert members_us > 0
             assert 0 < clients_share <= 105
