@@ -4,6 +4,9 @@ Scenarios with the same seed, cluster and clients are equal until the faults beg
 moment and waits. For each scenario it forks, which copies the simulated cluster within milliseconds, and the copy
 continues with the faults of that scenario. The result is the same as without a fork, event by event.
 
+The first scenario runs without a fork. It fills the caches of the interpreter and the libraries, which every fork would
+otherwise fill again. So does the first one with a control plane.
+
 At any time there is one waiting process, and one that continues. Both die with the process that started them.
 """
 
@@ -17,7 +20,6 @@ from threading import active_count  # noqa: TID251  (a process with threads must
 from typing import NoReturn
 
 import msgspec
-import numpy.ma  # noqa: F401  (np.percentile imports it on first use, which would slow down every fork)
 
 from ha.experiment.simulation import run_scenario
 from ha.history.result import Run
@@ -32,9 +34,14 @@ class BranchingSimulator:
     def __init__(self) -> None:
         self._common: bytes | None = None
         self._past: _Past | None = None
+        self._warmed: set[bool] = set()
+        """The values of `Topology.store_alone` that this process has simulated itself."""
 
     def run(self, scenario: Scenario, *, seed: int) -> Run:
         """Return the result of `run_scenario`, and raise what it raises."""
+        if scenario.topology.store_alone not in self._warmed:
+            self._warmed.add(scenario.topology.store_alone)
+            return run_scenario(scenario, seed=seed)[0]
         common = _common_part(scenario, seed)
         if common != self._common:
             self.close()

@@ -26,8 +26,9 @@ def run_scenario(*args, **options):
     assert os.getpid() != first, "not forked"
     return original(*args, **options)
 
-first, original, branching.run_scenario = os.getpid(), branching.run_scenario, run_scenario
 simulator = branching.BranchingSimulator()
+simulator.run(load(sys.argv[1]), seed=0)  # the first one is not forked
+first, original, branching.run_scenario = os.getpid(), branching.run_scenario, run_scenario
 for path in sys.argv[1:]:
     case = load(path)
     print(simulator.run(case, seed=case.seed).result.trace_digest, flush=True)
