@@ -4,7 +4,8 @@ name: stacked-or-external
 question: What does each failure cost the users of a cluster, with stacked and with external etcd?
 measure: comparison
 of: [stacked-3, external-3]
-rounds: 3
+rounds: 12
+full_rounds: 2
 pace: 0.4
 failures:
   - {title: Lose one control plane, experiment: kill-control-plane}
@@ -16,12 +17,13 @@ failures:
   - {title: Freeze the etcd leader's machine, experiment: pause-etcd-leader}
   - {title: Isolate the etcd leader's machine, experiment: isolate-etcd-leader}
   - {title: Slow disk on the etcd leader, experiment: slow-disk-on-leader}
-  - {title: Restart the control planes one by one, experiment: rolling-restart}
+  - {title: Restart all machines one by one, experiment: rolling-restart-external, stacked: rolling-restart}
   - {title: Power cut of all machines, experiment: cold-restart}
 workloads:
   # Creations always succeed on a healthy cluster, so every gap between them is an outage.
-  - {type: create, clients: 8, rate: 60}
-  - {type: register, clients: 4, rate: 40, keys: 10}
+  # With fewer clients, all of them would soon wait for a timeout, and the outage would seem longer.
+  - {type: create, clients: 32, rate: 60}
+  - {type: register, clients: 16, rate: 30, keys: 10}
   - {type: cached-read, rate: 30}
   - {type: service, rate: 50}
   - {type: rollout, replicas: 1}

@@ -1,8 +1,8 @@
 """What each failure costs the users of several topologies.
 
-One step is one failure on one topology: a whole run, as with ``ha run``, with the clients of the comparison. The
-topologies take turns within each failure, and each round begins with a different one. Runs in the real world follow
-each other; simulations run in parallel.
+In a *full round*, each failure on each topology is a whole run, as with ``ha run``, with the clients of the comparison.
+The rounds after them are *short* (`short_rounds`). The topologies take turns, and each round begins with a different
+one. Runs in the real world follow each other; simulations run in parallel.
 
 A comparison also measures the undisturbed cluster, simulates the loss of every pair of machines (`machine_pairs`), and
 computes how often machines that fail independently stop a topology (`reliability`).
@@ -11,55 +11,57 @@ computes how often machines that fail independently stop a topology (`reliabilit
 from __future__ import annotations
 
 import shutil
+import signal
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
 from multiprocessing import get_context
+from multiprocessing.pool import Pool
 from pathlib import Path
 from statistics import median
-from typing import Any, TypeAlias, cast
 
 import msgspec
 import numpy as np
 import trio
 from numpy.typing import NDArray
 
-from ha.bench import machine_pairs, reliability
+from ha.bench import machine_pairs, outages, reliability, short_rounds
 from ha.bench.measure import CannotMeasureError, Listener, Session, rotated
-from ha.check.redundancy import redundant_at_s
-from ha.check.summary import group_of
 from ha.cluster.cluster import NotReadyError
+from ha.cluster.view import NoLeaderSeenError
 from ha.experiment import environment, processes, simulation
 from ha.experiment.branching import BranchingSimulator
 from ha.experiment.failures import unwrapped_errors
-from ha.history import Operation
 from ha.history.comparison import (
     ComparedRow,
     ComparedTopology,
     ComparisonResult,
     Difference,
     FailureRun,
-    GroupOutage,
     MachinePairs,
     Reliability,
     UndisturbedRun,
 )
-from ha.history.result import FaultRecord, Result, Run, Window
-from ha.spec import ROLES, Experiment, Scenario, Topology, Workload
+from ha.history.result import Result, Run
+from ha.spec import ROLES, Expect, Experiment, Scenario, Topology, Workload, load
 from ha.spec.comparison import ComparedFailure, Comparison
+from ha.spec.override import override, scale_times
 from ha.workload import NotSetUpError
 from ha.world.real.zygote.client import WorldLostError
 from ha.world.real.zygote.process import LeftoverError
 from ha.world.sim import EscapeError
 
-_Figures: TypeAlias = FailureRun | UndisturbedRun
-
 _UNDISTURBED = "undisturbed"
 _UNDISTURBED_S = 4.0
 _UNDISTURBED_LOAD = [Workload(type="register", clients=16, keys=100)]
 """Clients in a closed loop, so that the figures show what the cluster can do."""
-_TOGETHER = 5
-"""Simulations that a process gets at a time."""
+_ROUNDS_PER_BOOT = 10
+"""Short rounds that share one simulated boot."""
+_LAST_STEP = "simulating every pair of machines, and other topologies"
+_OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.15, "lose-two-of-five": 0.2}
+"""Names and paces. They test common statements about topologies and failures that a comparison does not contain."""
+_OTHER_LOAD = [Workload(type="create", rate_per_s=1.0), Workload(type="deployment", replicas=4)]
 _RESAMPLES = 2000
 _REPAIR_S = 4 * 3600.0
 _MACHINE_DOWN = 4 * _REPAIR_S / reliability.SECONDS_PER_YEAR
@@ -69,18 +71,34 @@ _GROUPS = ("write", "cached-read")
 
 
 class _Step(msgspec.Struct, frozen=True):
-    """One run that is due."""
+    """Scenarios that share one boot of their topology."""
 
-    round: int
-    scenario: Scenario
+    rounds: range
+    scenarios: list[Scenario]
+    is_short: bool = False
 
     @property
-    def case(self) -> str:
-        return f"{self.scenario.experiment.name} on {self.scenario.topology.name}"
+    def name(self) -> str:
+        first, last = self.rounds[0] + 1, self.rounds[-1] + 1
+        rounds = f"round {first}" if first == last else f"rounds {first} to {last}"
+        topology = self.scenarios[0].topology.name
+        if self.is_short:
+            return f"short {rounds} on {topology}"
+        what = self.scenarios[0].experiment.name if len(self.scenarios) == 1 else "all failures"
+        return f"{rounds}: {what} on {topology}"
 
     @property
     def seed(self) -> int:
-        return self.round + 1
+        return self.rounds[0] + 1
+
+
+class _Figures(msgspec.Struct, frozen=True, kw_only=True):
+    """What one step measured."""
+
+    runs: list[FailureRun] = []
+    undisturbed: list[UndisturbedRun] = []
+    pairs: list[MachinePairs] = []
+    other_runs: list[FailureRun] = []
 
 
 def compare(
@@ -93,31 +111,29 @@ def compare(
     """
     started = datetime.now(UTC)
     commit = environment.commit()  # before the measurement, during which the checkout may change
-    steps = list(_steps(spec))
-    session: Session[_Figures] = Session(
+    steps = list(_simulated_steps(spec) if spec.world == "sim" else _real_steps(spec))
+    session = Session(
         directory,
-        cast(Any, _Figures),  # msgspec accepts a union
+        _Figures,
         identity={"comparison": spec, "code": environment.code_digest(), "machine": environment.machine()},
-        cases=list(dict.fromkeys(step.case for step in steps)),
-        rounds=spec.rounds,
+        cases=[*(step.name for step in steps), _LAST_STEP],
+        rounds=1,  # the name of a step contains its rounds
         jobs=jobs,
         listener=listener,
     )
-    pairs: list[MachinePairs] = []
     interrupted = False
     try:
-        run = _run_simulated if spec.world == "sim" else partial(_run_real, keep=keep, repeat=repeat)
-        due = set(session.remaining())
-        run(session, [step for step in steps if (step.round, step.case) in due])
-        pairs = machine_pairs.simulate(spec.shapes, listener, jobs)
+        measure = _run_simulated if spec.world == "sim" else partial(_run_real, keep=keep, repeat=repeat)
+        measure(session, [step for step in steps if not session.figures(step.name)])
+        _run_last_step(session, spec.shapes)
     except KeyboardInterrupt:
         if not session.measured:
             raise
         interrupted = True
     finally:
         session.close()
-    found = [figures for case in session.measured for figures in session.figures(case)]
-    runs = [figures for figures in found if isinstance(figures, FailureRun)]
+    found = _finished(session)
+    runs = [_relative_to(directory, run) for figures in found for run in figures.runs]
     if not interrupted:
         _check_results(spec.shapes, runs)
     rows = [_row(spec, failure) for failure in spec.failures]
@@ -129,9 +145,10 @@ def compare(
         rows=rows,
         rounds=spec.rounds,
         runs=runs,
-        undisturbed=[figures for figures in found if isinstance(figures, UndisturbedRun)],
+        undisturbed=[run for figures in found for run in figures.undisturbed],
+        other_runs=[run for figures in found for run in figures.other_runs],
         differences=list(_differences(rows, runs, [shape.name for shape in spec.shapes])),
-        pairs=pairs,
+        pairs=[pairs for figures in found for pairs in figures.pairs],
         reliability=[_reliability(shape, group) for shape in spec.shapes for group in _GROUPS],
         machine_down=_MACHINE_DOWN,
         repair_s=_REPAIR_S,
@@ -139,7 +156,7 @@ def compare(
         engine=shape.etcd.engine,
         timings=shape.timings_name,
         timings_s=msgspec.structs.asdict(shape.timings),
-        pace=spec.effective_pace,
+        pace=spec.pace,
         machine=environment.machine(),
         versions=environment.versions(shape),
         commit=commit,
@@ -151,20 +168,44 @@ def compare(
     )
 
 
-def _steps(spec: Comparison) -> Iterator[_Step]:
-    """All runs in order. Simulations have no undisturbed runs, because virtual time has no throughput."""
+def _finished(session: Session[_Figures]) -> list[_Figures]:
+    return [figures for name in session.measured for figures in session.figures(name)]
+
+
+def _relative_to(directory: Path, run: FailureRun) -> FailureRun:
+    """Shorten the path of a run in `directory`. Runs of an interrupted comparison stay in its directory."""
+    return msgspec.structs.replace(run, directory=run.directory.removeprefix(f"../{directory.name}/"))
+
+
+def _real_steps(spec: Comparison) -> Iterator[_Step]:
     for i in range(spec.rounds):
-        shapes = rotated(spec.shapes, i)
-        if spec.world == "real":
-            yield from (_Step(i, _undisturbed_scenario(spec, shape)) for shape in shapes)
-        scenarios = [
-            spec.scenario(shape, failure)
-            for failure in spec.failures
-            for shape in shapes
-            if spec.obstacle(shape, failure) is None
-        ]
-        # Two rows may need the same run.
-        yield from (_Step(i, scenario) for scenario in {scenario.name: scenario for scenario in scenarios}.values())
+        shapes, rounds = rotated(spec.shapes, i), range(i, i + 1)
+        if i < spec.first_short_round:
+            undisturbed = [_undisturbed_scenario(spec, shape) for shape in shapes]
+            yield from (_Step(rounds, [scenario]) for scenario in [*undisturbed, *_scenarios(spec, shapes)])
+        else:
+            yield from (_Step(rounds, _scenarios(spec, [shape]), is_short=True) for shape in shapes)
+
+
+def _simulated_steps(spec: Comparison) -> Iterator[_Step]:
+    """There are no undisturbed runs, because virtual time has no throughput."""
+    by_topology = [_scenarios(spec, [shape]) for shape in spec.shapes]
+    for i in range(spec.first_short_round):
+        yield from (_Step(range(i, i + 1), scenarios) for scenarios in by_topology)
+    for i in range(spec.first_short_round, spec.rounds, _ROUNDS_PER_BOOT):
+        rounds = range(i, min(i + _ROUNDS_PER_BOOT, spec.rounds))
+        yield from (_Step(rounds, scenarios, is_short=True) for scenarios in by_topology)
+
+
+def _scenarios(spec: Comparison, shapes: Sequence[Topology]) -> list[Scenario]:
+    """Return the scenarios of all failures that can be injected. Rows with the same experiment share one."""
+    scenarios = [
+        spec.scenario(shape, failure)
+        for failure in spec.failures
+        for shape in shapes
+        if spec.obstacle(shape, failure) is None
+    ]
+    return list({scenario.name: scenario for scenario in scenarios}.values())
 
 
 def _undisturbed_scenario(spec: Comparison, shape: Topology) -> Scenario:
@@ -187,122 +228,129 @@ def _undisturbed_scenario(spec: Comparison, shape: Topology) -> Scenario:
 def _run_real(
     session: Session[_Figures], steps: Sequence[_Step], *, keep: Callable[[Run, Path], None], repeat: str
 ) -> None:
-    for step in steps:
-        session.listener.step(session.done, session.total, f"round {step.round + 1}: {step.case}")
-        directory = session.directory / f"round-{step.round + 1}" / step.scenario.name
+    for planned in steps:
+        session.listener.step(session.done, session.total, planned.name)
+        step = _only_failovers(planned, _finished(session)) if planned.is_short else planned
+        first = planned.scenarios[0]
+        directory = session.directory / f"round-{step.seed}" / (first.topology.name if step.is_short else first.name)
         directory.mkdir(parents=True)
-        scenario = partial(processes.run_scenario, step.scenario, seed=step.seed, directory=directory, repeat=repeat)
         try:
             with unwrapped_errors():
-                run = trio.run(scenario)
-        except (NotReadyError, NotSetUpError, WorldLostError, LeftoverError) as error:
+                found = _run_short(step, directory) if step.is_short else _run_full(step, directory, keep, repeat)
+        except (NotReadyError, NotSetUpError, NoLeaderSeenError, WorldLostError, LeftoverError) as error:
             session.listener.note(f"no result: {error}")
             found = _without_result(step, str(error))
-        else:
-            keep(run, directory)
-            found = _figures(step, run, str(directory.relative_to(session.directory)))
         finally:
             shutil.rmtree(directory / "disks", ignore_errors=True)  # each member of the real etcd reserves 64 MB
-        session.record(step.round, step.case, found)
+        session.record(0, planned.name, found)
+
+
+def _only_failovers(step: _Step, finished: Sequence[_Figures]) -> _Step:
+    """Drop the failures that take long in real time: sequences of faults, and those that stop writes until repair."""
+    survived = {
+        (run.topology, run.experiment)
+        for figures in finished
+        for run in figures.runs
+        if "write" in run.outages and not run.outages["write"].until_repair
+    }
+    failovers = [
+        one
+        for one in step.scenarios
+        if (one.topology.name, one.experiment.name) in survived
+        and len({fault.at_s for fault in one.experiment.faults}) == 1
+    ]
+    return msgspec.structs.replace(step, scenarios=failovers)
+
+
+def _run_short(step: _Step, directory: Path) -> _Figures:
+    if not step.scenarios:
+        return _Figures()
+    scenarios = rotated(step.scenarios, step.rounds[0])
+    return _Figures(runs=trio.run(short_rounds.run_real, scenarios, step.rounds[0], directory))
+
+
+def _run_full(step: _Step, directory: Path, keep: Callable[[Run, Path], None], repeat: str) -> _Figures:
+    (scenario,) = step.scenarios
+    run = trio.run(partial(processes.run_scenario, scenario, seed=step.seed, directory=directory, repeat=repeat))
+    keep(run, directory)
+    if not scenario.experiment.faults:
+        return _Figures(undisturbed=[_undisturbed(step, run.result)])
+    # This path is also valid from the directory of a comparison that continues this one.
+    path = Path("..", *directory.parts[-3:])
+    return _Figures(runs=[outages.summarize(run, step.rounds[0], str(path))])
 
 
 def _run_simulated(session: Session[_Figures], steps: Sequence[_Step]) -> None:
-    # Runs with the same seed and topology are equal until the faults begin. So a process simulates several of them.
-    ordered = sorted(steps, key=lambda step: (step.round, step.scenario.topology.name))
-    with get_context("spawn").Pool(session.jobs) as pool:
-        for step, found in pool.imap_unordered(_simulate, ordered, chunksize=_TOGETHER):
-            session.listener.step(session.done, session.total, f"round {step.round + 1}: {step.case}")
-            session.record(step.round, step.case, found)
+    with _pool(session.jobs) as pool:
+        results = pool.imap(_simulate, steps)
+        for step in steps:
+            session.listener.step(session.done, session.total, step.name)
+            session.record(0, step.name, next(results))
 
 
-_simulator = BranchingSimulator()
+def _pool(jobs: int) -> Pool:
+    """Start worker processes. They ignore Ctrl-C, because this process ends them."""
+    return get_context("spawn").Pool(jobs, signal.signal, (signal.SIGINT, signal.SIG_IGN))
 
 
-def _simulate(step: _Step) -> tuple[_Step, _Figures]:
+def _simulate(step: _Step) -> _Figures:
     try:
-        run = _simulator.run(step.scenario, seed=step.seed)
-    except (EscapeError, simulation.HungError) as error:
-        return step, _without_result(step, str(error))
-    return step, _figures(step, run, "")
+        with unwrapped_errors(), closing(BranchingSimulator()) as simulator:
+            if step.is_short:
+                return _Figures(runs=short_rounds.simulate(step.scenarios, step.rounds))
+            runs = (simulator.run(scenario, seed=step.seed) for scenario in step.scenarios)
+            return _Figures(runs=[outages.summarize(run, step.rounds[0]) for run in runs])
+    except (EscapeError, simulation.HungError, NotReadyError, NotSetUpError, NoLeaderSeenError) as error:
+        return _without_result(step, str(error))
 
 
-# ---- figures of one run
+def _run_last_step(session: Session[_Figures], shapes: Sequence[Topology]) -> None:
+    session.listener.step(session.done, session.total, _LAST_STEP)
+    with _pool(session.jobs) as pool:
+        others = pool.map_async(_simulate_other, _OTHER_EXPERIMENTS)
+        pairs = machine_pairs.simulate(shapes, pool)
+        session.record(0, _LAST_STEP, _Figures(pairs=pairs, other_runs=others.get()))
+
+
+def _simulate_other(name: str) -> FailureRun:
+    """Simulate an experiment of the catalogue on its first topology, with few clients."""
+    scenario = override(load.scenario(name), timings="upstream")
+    paced = scale_times(scenario.experiment, _OTHER_EXPERIMENTS[name])
+    experiment = msgspec.structs.replace(paced, workloads=_OTHER_LOAD, observe_s=10.0, expect=Expect())
+    run, _ = simulation.run_scenario(msgspec.structs.replace(scenario, experiment=experiment), seed=1)
+    return outages.summarize(run, 0)
+
+
+# ---- figures of one step
 
 
 def _without_result(step: _Step, reason: str) -> _Figures:
-    return FailureRun(
-        round=step.round,
-        topology=step.scenario.topology.name,
-        experiment=step.scenario.experiment.name,
-        seed=step.seed,
-        verdict="inconclusive",
-        reason=reason,
-    )
-
-
-def _figures(step: _Step, run: Run, directory: str) -> _Figures:
-    result = run.result
-    if not step.scenario.experiment.faults:
-        return _undisturbed(step, result)
-    zero_s = min((fault.injected_s for fault in result.faults), default=0.0)
-    repaired_s = max((_ended_s(fault) for fault in result.faults), default=0.0)
-    redundant_s = redundant_at_s(run.events, repaired_s) if result.faults else None
-    return FailureRun(
-        round=step.round,
-        topology=result.topology,
-        experiment=result.experiment,
-        seed=result.seed,
-        verdict=result.verdict,
-        reason=result.reason,
-        machines=sorted({node for fault in result.faults for node in fault.nodes}),
-        faults=[Window(fault.injected_s - zero_s, _ended_s(fault) - zero_s) for fault in result.faults],
-        outages={group: _outage(group, run, zero_s, repaired_s) for group in result.unavailability},
-        recovery_s={phase: taken_s for phase, taken_s in result.recovery.items() if taken_s is not None},
-        redundant_s=None if redundant_s is None else redundant_s - repaired_s,
-        took_s=result.duration_s if result.wall_s is None else result.wall_s,
-        directory=directory,
-    )
+    runs = [
+        FailureRun(
+            round=i,
+            topology=scenario.topology.name,
+            experiment=scenario.experiment.name,
+            seed=i + 1,
+            is_short=step.is_short,
+            verdict="inconclusive",
+            reason=reason,
+        )
+        for i in step.rounds
+        for scenario in step.scenarios
+    ]
+    return _Figures(runs=runs)
 
 
 def _undisturbed(step: _Step, result: Result) -> UndisturbedRun:
     counts = {group: found for group, found in result.operations.items() if found.ok}
     return UndisturbedRun(
-        round=step.round,
+        round=step.rounds[0],
         topology=result.topology,
         per_s={group: found.ok / _UNDISTURBED_S for group, found in counts.items()},
         p50_ms={group: found.p50_ms for group, found in counts.items() if found.p50_ms is not None},
         p99_ms={group: found.p99_ms for group, found in counts.items() if found.p99_ms is not None},
         memory_bytes=result.memory_total_bytes,
     )
-
-
-def _ended_s(fault: FaultRecord) -> float:
-    """When a fault was undone. Restarts and resets undo themselves."""
-    return fault.injected_s + fault.took_s if fault.undone_s is None else fault.undone_s
-
-
-def _outage(group: str, run: Run, zero_s: float, repaired_s: float) -> GroupOutage:
-    """What the clients of a group noticed from the first fault on."""
-    windows = [window for window in run.result.unavailability[group].windows if window.end_s > zero_s]
-    sent = [one for one in run.operations if group_of(one) == group and one.invoked_s >= zero_s]
-    return GroupOutage(
-        longest_s=max((window.end_s - window.start_s for window in windows), default=0.0),
-        until_repair=any(_lasts_until_repair(window, zero_s, repaired_s) for window in windows),
-        sent=len(sent),
-        failed=sum(_is_failed(one) for one in sent),
-        windows=[Window(window.start_s - zero_s, window.end_s - zero_s) for window in windows],
-    )
-
-
-def _lasts_until_repair(window: Window, zero_s: float, repaired_s: float) -> bool:
-    """Whether an outage covers at least the second half of the failure. Machines that return may cause a short one."""
-    return window.start_s <= (zero_s + repaired_s) / 2 and window.end_s >= repaired_s
-
-
-def _is_failed(operation: Operation) -> bool:
-    """Whether the request was not served. A conflict or a missing object is a normal response."""
-    is_rejected = operation.outcome == "fail" and (operation.error or "").startswith(("404", "409", "422"))
-    return operation.outcome != "ok" and not is_rejected
 
 
 # ---- the result
@@ -359,7 +407,7 @@ def _longest_s(runs: Sequence[FailureRun], topology: str, experiment: str) -> di
     found: dict[str, list[float]] = {}
     for run in runs:
         if (run.topology, run.experiment) == (topology, experiment):
-            for group, outage in run.outages.items():
+            for group, outage in run.ended_outages.items():
                 found.setdefault(group, []).append(outage.longest_s)
     return found
 

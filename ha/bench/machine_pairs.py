@@ -8,9 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import combinations_with_replacement
-from multiprocessing import get_context
+from multiprocessing.pool import Pool
 
-from ha.bench.measure import Listener
 from ha.check.summary import group_of
 from ha.experiment.branching import BranchingSimulator
 from ha.history.comparison import MachinePairs, PairOutcome
@@ -18,7 +17,7 @@ from ha.spec import Experiment, Fault, Scenario, Target, Topology, Workload
 from ha.spec.override import override_topology
 
 _KILL_S = 0.5
-_TAKEOVER_S = 4.0
+_TAKEOVER_S = 2.0
 """With `fast` timings. The slowest survivor is a load balancer that must notice a dead API server."""
 _OBSERVED_S = 1.0
 _LOAD = [
@@ -29,8 +28,8 @@ _LOAD = [
 _simulator = BranchingSimulator()
 
 
-def simulate(shapes: Sequence[Topology], listener: Listener, jobs: int) -> list[MachinePairs]:
-    """Simulate all pairs of all topologies in `jobs` processes."""
+def simulate(shapes: Sequence[Topology], pool: Pool) -> list[MachinePairs]:
+    """Simulate all pairs of all topologies."""
     simulated = [_simulated(shape) for shape in shapes]
     machines = [[name for name, role in shape.node_roles.items() if role != "worker"] for shape in simulated]
     tasks = [
@@ -38,11 +37,9 @@ def simulate(shapes: Sequence[Topology], listener: Listener, jobs: int) -> list[
         for shape, names in zip(simulated, machines, strict=True)
         for pair in combinations_with_replacement(names, 2)
     ]
-    listener.note(f"simulating the loss of every pair of machines: {len(tasks)} simulations")
     found: dict[str, list[PairOutcome]] = {shape.name: [] for shape in shapes}
-    with get_context("spawn").Pool(jobs) as pool:
-        for (shape, _), outcome in zip(tasks, pool.imap(_lose, tasks), strict=True):
-            found[shape.name].append(outcome)
+    for (shape, _), outcome in zip(tasks, pool.imap(_lose, tasks), strict=True):
+        found[shape.name].append(outcome)
     return [
         MachinePairs(topology=shape.name, machines=names, outcomes=found[shape.name])
         for shape, names in zip(shapes, machines, strict=True)

@@ -40,12 +40,15 @@ class _VictimAction:
         return self.victim.node in core
 
 
+@dataclass(frozen=True, slots=True)
 class KillAction(_VictimAction):
     """SIGKILL, like a power cut (a whole node) or the OOM killer (one process).
 
     Undoing it boots the node. A single process is restarted by its kubelet or, if it is the first process of the node,
     by the init system. Undoing waits for that.
     """
+
+    boot_delay_s: float = 0.0
 
     async def inject(self, cluster: Cluster) -> Evidence:
         if self.victim.process is None:
@@ -54,6 +57,8 @@ class KillAction(_VictimAction):
 
     async def undo(self, cluster: Cluster) -> Evidence:
         if self.victim.process is None:
+            if self.boot_delay_s:
+                await trio.sleep(self.boot_delay_s)
             process = await cluster.boot(self.victim.node)
             return {"booted": {process.name: process.pid}}
         return await _wait_running(cluster, self.victim.node, self.victim.process)

@@ -63,6 +63,11 @@ def between(sources: Iterable[str], destinations: Iterable[str]) -> tuple[Link, 
     return tuple((source, end) for source in sorted(set(sources)) for end in ends if source != end)
 
 
+def _kill(occurrence: Occurrence) -> Sequence[Action]:
+    jitter_s = occurrence.fault.jitter_s
+    return [KillAction(one, occurrence.random.uniform(0, jitter_s) if jitter_s else 0.0) for one in occurrence.victims]
+
+
 def _partition(occurrence: Occurrence) -> Disturbance:
     direction = occurrence.fault.direction
     inbound = between(occurrence.others, occurrence.nodes) if direction != "outbound" else ()
@@ -118,7 +123,7 @@ def _required(value: T | None) -> T:
 
 
 ACTIONS: Mapping[FaultName, Callable[[Occurrence], Sequence[Action]]] = {
-    "kill": lambda one: [KillAction(victim) for victim in one.victims],
+    "kill": _kill,
     "pause": lambda one: [PauseAction(victim) for victim in one.victims],
     "restart": lambda one: [RestartAction(victim) for victim in one.victims],
     "wipe-disk": lambda one: [WipeDiskAction(victim) for victim in one.victims],

@@ -43,7 +43,7 @@ examples:
 _NEGATIVE_DURATION = re.compile(r"-\.?\d")
 _FAULT_FIELDS = {
     "latency": "the latency that is added",
-    "jitter": "up to this much more latency, at random",
+    "jitter": "a random extra delay of up to this much",
     "offset": "how far the wall clock jumps",
     "bytes_per_s": "the limit of each link",
     "rate": "how many seconds the wall clock advances in one second",
@@ -116,9 +116,7 @@ def _compare(commands: _Commands[argparse.ArgumentParser]) -> None:
         "comparison.csv. Exit code: 0 finished, 1 a run violated an invariant, 2 bad input, 3 no result.",
     )
     parser.add_argument("topologies", nargs="+", metavar="TOPOLOGY", help="a file or a catalogue name (see ha list)")
-    parser.add_argument(
-        "--rounds", type=_positive, metavar="N", help="runs of each failure on each topology (default: 3)"
-    )
+    parser.add_argument("--rounds", type=_positive, metavar="N", help="how often to inject each failure (default: 12)")
     parser.add_argument("--quick", action="store_true", help="one round of the four most important failures")
     parser.add_argument("--world", choices=get_args(WorldName), help="sim: in virtual time (default: real)")
     _cluster_options(parser)

@@ -138,6 +138,11 @@ class View:
         self._members = {node: Client(host.net, address) for node, address in plan.members.items()}
         self._store = EtcdClient(host.net, list(plan.members.values()), timeout_s=timeout_s)
 
+    async def aclose(self) -> None:
+        for client in self._members.values():
+            await client.aclose()
+        await self._store.aclose()
+
     async def statuses(self) -> dict[str, MemberStatus | None]:
         """The status of every member, by node."""
         return await self._query(lambda node: member_status(self._members[node], timeout_s=self._timeout_s))

@@ -26,18 +26,22 @@ class GroupOutage(msgspec.Struct, frozen=True, kw_only=True):
     windows: list[Window] = []
 
 
-class FailureRun(msgspec.Struct, frozen=True, kw_only=True, tag="failure"):
+class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
     """One failure on one topology in one round."""
 
     round: int
     topology: str
     experiment: str
     seed: int
+    is_short: bool = False
+    """A short round ends when writes and reads succeed again, or need a repair. Its history is not checked."""
     verdict: Verdict
     """pass: the fault took effect, and no check found a violation. Outages do not affect it."""
     reason: str
     machines: list[str] = []
     """The machines that were hit."""
+    hit_leader: bool = False
+    """Whether one of them ran the etcd leader."""
     faults: list[Window] = []
     outages: dict[str, GroupOutage] = {}
     """By operation group. Empty without a result."""
@@ -48,10 +52,15 @@ class FailureRun(msgspec.Struct, frozen=True, kw_only=True, tag="failure"):
     took_s: float = 0.0
     """How long the run took on this machine."""
     directory: str = ""
-    """The run directory, relative to the comparison. Empty for simulations."""
+    """The run directory, relative to the comparison. Empty for simulations and short rounds."""
+
+    @property
+    def ended_outages(self) -> dict[str, GroupOutage]:
+        """The outages whose length is known. A short round does not wait for the end of an outage until repair."""
+        return {group: one for group, one in self.outages.items() if not (self.is_short and one.until_repair)}
 
 
-class UndisturbedRun(msgspec.Struct, frozen=True, kw_only=True, tag="undisturbed"):
+class UndisturbedRun(msgspec.Struct, frozen=True, kw_only=True):
     """What a topology costs without a failure, in one round. By operation group."""
 
     round: int
@@ -137,6 +146,8 @@ class ComparisonResult(msgspec.Struct, frozen=True, kw_only=True):
     rounds: int
     runs: list[FailureRun]
     undisturbed: list[UndisturbedRun]
+    other_runs: list[FailureRun] = []
+    """Simulations of other topologies and failures, with upstream timings. They test common statements."""
     differences: list[Difference]
     """Empty unless exactly two topologies are compared."""
     pairs: list[MachinePairs]

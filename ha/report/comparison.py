@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Sequence
 from statistics import median
 
 import msgspec
@@ -26,10 +28,18 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
 
     outages: list[GroupOutage]
     """One for each run with a result."""
+    lengths_s: list[float]
+    """Of the outages whose end was observed, or of all if there is no such outage."""
+
+    @classmethod
+    def of(cls, found: Sequence[FailureRun], group: str) -> Cell:
+        every = [run.outages[group] for run in found if group in run.outages]
+        ended = [run.outages[group] for run in found if group in run.ended_outages]
+        return cls(outages=every, lengths_s=[outage.longest_s for outage in ended or every])
 
     @property
     def median_s(self) -> float:
-        return median(outage.longest_s for outage in self.outages)
+        return median(self.lengths_s)
 
     @property
     def until_repair(self) -> bool:
@@ -52,19 +62,18 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def spread(self) -> str:
         """The range over the rounds. Empty if all are equal."""
-        lengths_s = [outage.longest_s for outage in self.outages]
+        lengths_s = self.lengths_s
         if not lengths_s or max(lengths_s) == min(lengths_s):
             return ""
         longest = text.seconds(max(lengths_s))
-        return f"{text.seconds(min(lengths_s))} to {longest}" if self.median_s else f"max {longest}"
+        return f"{text.seconds(min(lengths_s))} to {longest}" if min(lengths_s) else f"max {longest}"
 
     def __str__(self) -> str:
         return f"{self.summary} ({self.spread})" if self.spread and not self.until_repair else self.summary
 
 
 def outages(result: ComparisonResult, topology: str, experiment: str, group: str) -> Cell:
-    found = [run.outages[group] for run in runs(result, topology, experiment) if group in run.outages]
-    return Cell(outages=found)
+    return Cell.of(runs(result, topology, experiment), group)
 
 
 def runs(result: ComparisonResult, topology: str, experiment: str) -> list[FailureRun]:
@@ -77,9 +86,9 @@ def cell(result: ComparisonResult, row: ComparedRow, topology: str, group: str =
     return outages(result, topology, row.experiments[topology], group)
 
 
-def hit_etcd_leader(run: FailureRun) -> bool:
-    """Whether a failure hit the leading member. Only then does an election belong to its recovery."""
-    return "raft_election" in run.recovery_s
+def full_runs(result: ComparisonResult, topology: str, experiment: str) -> list[FailureRun]:
+    """The runs of an experiment on a topology, without those of short rounds."""
+    return [run for run in runs(result, topology, experiment) if not run.is_short]
 
 
 def report_file(run: FailureRun) -> str:
@@ -96,6 +105,15 @@ def timings_note(result: ComparisonResult) -> str:
 
 def machines(topology: ComparedTopology) -> str:
     return text.plural(topology.control_machines, "machine")
+
+
+def problems(result: ComparisonResult) -> list[str]:
+    """Describe each run that violated an invariant, and count the inconclusive ones."""
+    lines = [f"✗ {run.experiment} on {run.topology}: {run.reason}" for run in result.runs if run.verdict == "fail"]
+    reasons = [run.reason for run in result.runs if run.verdict == "inconclusive"]
+    if reasons:
+        lines.append(f"? Inconclusive: {len(reasons)} of {len(result.runs)} runs. The first reason: {reasons[0]}")
+    return lines
 
 
 def advice(result: ComparisonResult) -> list[str]:
@@ -145,6 +163,7 @@ def render(result: ComparisonResult) -> RenderableType:
     parts: list[RenderableType] = [
         Text(f"Longest time without a successful write, {measured(result)}:", style="italic"),
         _table(result),
+        Text("\n".join(problems(result)), style="yellow"),
         Text("\n".join(advice(result)), style="bold"),
     ]
     return Group(*(Padding(part, (0, 0, 1, 0)) for part in parts if part))
@@ -157,7 +176,9 @@ def closing(result: ComparisonResult) -> list[str]:
 
 def measured(result: ComparisonResult) -> str:
     """``median and range of 3 rounds (etcd 3.5.1, fast timings)``."""
-    rounds = f"median and range of {result.rounds} rounds" if result.rounds > 1 else "one round"
+    counts = Counter((run.topology, run.experiment) for run in result.runs)
+    limit = "up to " if min(counts.values(), default=0) < result.rounds else ""
+    rounds = f"median and range of {limit}{result.rounds} rounds" if result.rounds > 1 else "one round"
     store = f"etcd {result.versions['etcd']}" if "etcd" in result.versions else "embedded store"
     world = "simulated, " if result.world == "sim" else ""
     return f"{rounds} ({world}{store}, {result.timings} timings)"

@@ -8,36 +8,38 @@ from __future__ import annotations
 from collections.abc import Sequence
 from urllib.parse import quote
 
+from ha.check.availability import FLOOR_S
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
-from ha.report.comparison import LED_ETCD, Cell, cell, hit_etcd_leader, machines, report_file, runs, timings_note
+from ha.report.comparison import LED_ETCD, Cell, cell, machines, report_file, runs, timings_note
 from ha.report.comparison_timelines import anchor
 from ha.report.markup import Markup, el, fragment
+from ha.report.strips import dot_strip
 
 
 def lead(result: ComparisonResult) -> str:
-    rounds = f", median and range of {result.rounds} rounds" if result.rounds > 1 else ""
     return (
-        f"Longest time without a successful write{rounds}. All topologies had the same clients. "
-        f"The small print shows which machines the failure hit.{timings_note(result)}"
+        f"Longest time without a successful write. A pause of up to {text.seconds(FLOOR_S)} counts as no outage. "
+        f"The small print shows the range, and which machines the failure hit.{timings_note(result)}"
     )
 
 
 def matrix(result: ComparisonResult) -> Markup:
     columns = [el("th", shape.name, el("small", _hosts(shape)), scope="col") for shape in result.topologies]
+    cells = [cell(result, row, shape.name) for row in result.rows for shape in result.topologies]
+    scale_s = max([FLOOR_S, *(length_s for one in cells if one.survives for length_s in one.lengths_s)])
     rows = [
         el(
             "tr",
             el("th", el("a", row.title, href=f"#{anchor(result, row)}"), _difference(result, row), scope="row"),
-            *(_cost(result, row, shape) for shape in result.topologies),
+            *(_cost(result, row, shape, scale_s) for shape in result.topologies),
         )
         for row in result.rows
     ]
     head = el("thead", el("tr", el("th", "Failure", scope="col"), *columns))
-    legend = "★ The failure hit the etcd leader. ● A round with an outage, ○ one without"
-    legend += ", ? inconclusive." if any(run.verdict == "inconclusive" for run in result.runs) else "."
+    legend = "★ The failure hit the etcd leader. Each dot is a round; all cells have the same scale."
     if any(run.directory for run in result.runs):
-        legend += " Each symbol opens the report of its run."
+        legend += " A number opens the report of that round."
     return fragment(_scrolling(el("table", head, el("tbody", rows), class_="matrix")), el("p", legend, class_="note"))
 
 
@@ -59,28 +61,29 @@ def _look(found: Cell) -> str:
     return "c-short" if found.median_s else "c-calm"
 
 
-def _cost(result: ComparisonResult, row: ComparedRow, shape: ComparedTopology) -> Markup:
+def _cost(result: ComparisonResult, row: ComparedRow, shape: ComparedTopology, scale_s: float) -> Markup:
     if shape.name in row.obstacles:
         return el("td", "not possible", class_="c-none", title=row.obstacles[shape.name])
     found = cell(result, row, shape.name)
     own = runs(result, shape.name, row.experiments[shape.name])
-    spread = found.spread
-    if found.until_repair:
-        spread = text.seconds(found.median_s) + (f" ({spread})" if spread else "")
-    small = " · ".join(filter(None, [spread, _machines_hit(own, shape)]))
+    details = [found.spread if found.survives else "", text.plural(len(found.outages), "round")]
     return el(
-        "td", el("span", [_dot(run) for run in own], class_="dots"), el("b", found.summary), el("small", small),
+        "td",
+        el("span", [_report_link(run) for run in own if run.directory], class_="reports"),
+        el("a", el("b", found.summary), href=f"#{anchor(result, row)}"),
+        dot_strip(str(found), found.lengths_s, scale_s) if found.survives else None,
+        el("small", " · ".join(filter(None, [*details, _machines_hit(own, shape)]))),
         class_=_look(found),
-    )  # fmt: skip
+    )
 
 
 def _machines_hit(found: Sequence[FailureRun], shape: ComparedTopology) -> str:
     """``2 control planes ★``: the machines by role, since each round may hit others."""
     hit = next((run.machines for run in found if run.machines), [])
-    led = sum(map(hit_etcd_leader, found))
+    led = sum(run.hit_leader for run in found)
     leader = LED_ETCD if led else ""
     if 0 < led < len(found):
-        leader += f" in {led} of {len(found)} rounds"
+        leader += f" in {led} of {len(found)}"
     if len(hit) == sum(shape.machines.values()) > 1:
         return f"all {len(hit)} machines{leader}"
     roles = [name.rstrip("0123456789").rstrip("-") for name in hit]
@@ -88,21 +91,19 @@ def _machines_hit(found: Sequence[FailureRun], shape: ComparedTopology) -> str:
     return ", ".join(text.plural(roles.count(role), noun) for role, noun in nouns.items()) + leader
 
 
-def _dot(run: FailureRun) -> Markup:
-    found = run.outages.get("write")
-    sign = "?" if found is None or run.verdict == "inconclusive" else "●" if found.longest_s else "○"
-    words = f"Round {run.round + 1}: {Cell(outages=[] if found is None else [found])}"
-    if sign == "?":
+def _report_link(run: FailureRun) -> Markup:
+    words = f"Round {run.round + 1}: {Cell.of([run], 'write')}"
+    if run.verdict == "inconclusive":
         words += f", inconclusive: {run.reason}"
-    if not run.directory:
-        return el("span", sign, role="img", aria_label=words, title=words)
-    return el("a", sign, href=quote(report_file(run)), aria_label=f"{words}. Open the report", title=words)
+    label = f"{words}. Open the report"
+    return el("a", str(run.round + 1), href=quote(report_file(run)), aria_label=label, title=words)
 
 
 def _difference(result: ComparisonResult, row: ComparedRow) -> Markup | None:
-    """How much longer writes stop on the second topology, if the interval excludes zero."""
+    """How much longer writes stop on the second topology, if both recover and the interval excludes zero."""
     found = next((one for one in result.differences if (one.title, one.group) == (row.title, "write")), None)
-    if found is None or found.low_s <= 0 <= found.high_s:
+    both_survive = all(cell(result, row, shape.name).survives for shape in result.topologies)
+    if found is None or not both_survive or found.low_s <= 0 <= found.high_s:
         return None
     low_s, high_s = sorted((abs(found.low_s), abs(found.high_s)))
     comparative = "longer" if found.median_s > 0 else "shorter"

@@ -26,10 +26,10 @@ from ha.history.comparison import (
     UndisturbedRun,
 )
 from ha.report import text
-from ha.report.comparison import REPORT, RESULT, TABLE, advice, measured, report_file, runs, timings_note
+from ha.report.comparison import REPORT, RESULT, TABLE, advice, measured, problems, report_file, runs, timings_note
 from ha.report.comparison_matrix import lead, matrix, other_groups
 from ha.report.comparison_statements import STATEMENTS, Finding, Statement, examine
-from ha.report.comparison_timelines import timelines
+from ha.report.comparison_timelines import anchor, timelines
 from ha.report.markup import (
     Markup,
     asset,
@@ -50,6 +50,7 @@ _COLUMNS = (
     "topology",
     "experiment",
     "seed",
+    "short_round",
     "verdict",
     "machines",
     "group",
@@ -75,10 +76,10 @@ def table(result: ComparisonResult) -> str:
     writer = csv.writer(file, lineterminator="\n")
     writer.writerow(_COLUMNS)
     for run in result.runs:
-        about = (run.round + 1, run.topology, run.experiment, run.seed, run.verdict, " ".join(run.machines))
+        about = (run.round + 1, run.topology, run.experiment, run.seed, run.is_short, run.verdict)
         for group, found in run.outages.items():
             figures = (round(found.longest_s, 6), found.until_repair, found.sent, found.failed)
-            writer.writerow([*about, group, *figures, report_file(run)])
+            writer.writerow([*about, " ".join(run.machines), group, *figures, report_file(run)])
     return file.getvalue()
 
 
@@ -106,12 +107,12 @@ def _body(result: ComparisonResult) -> Markup:
 
 
 _TIMELINES = (
-    "The time starts with the fault, which is shaded. A bar is an outage in one round. A dot is the end of a recovery "
-    "step in one round. Figures are medians."
+    "The time starts with the fault, which is shaded. A bar is an outage in one full round, and a dot the end of a "
+    "recovery step. Figures are medians. Failed requests are counted over all full rounds."
 )
 _PAIRS = (
     "Each cell is a simulation: two machines fail at once and do not return. On the diagonal, one machine fails. "
-    "✓ reads and writes work, W writes stop, ✗ both stop."
+    "✓: everything works. W: writes and consistent reads stop, cached reads work. ✗: the whole API stops."
 )
 
 
@@ -120,7 +121,6 @@ _PAIRS = (
 
 def _header(result: ComparisonResult) -> Markup:
     first, *others = advice(result) or [result.question]
-    failed = [run for run in result.runs if run.verdict == "fail"]
     return el(
         "header",
         el(
@@ -132,7 +132,7 @@ def _header(result: ComparisonResult) -> Markup:
         el("h1", first),
         *(el("p", sentence, class_="answer") for sentence in others),
         el("p", "Interrupted: some runs are missing.", class_="violation") if result.interrupted else None,
-        *(el("p", f"✗ {run.experiment} on {run.topology}: {run.reason}", class_="violation") for run in failed),
+        *(el("p", line, class_="violation") for line in problems(result)),
     )
 
 
@@ -162,18 +162,18 @@ def _pairs(pairs: MachinePairs) -> Markup:
 def _pair(outcome: PairOutcome) -> Markup:
     stopped = [group for group in text.GROUPS if not outcome.works.get(group, True)]
     lost = " and ".join(dict.fromkeys(outcome.machines))
-    sign = {("write", "read"): "✗", ("write",): "W", ("read",): "R"}.get(tuple(stopped[:2]), "✓")
+    sign = "✓" if not stopped else "W" if any(outcome.works.values()) else "✗"
     effect = f"no {text.enumeration([text.GROUPS[group] for group in stopped])}" if stopped else "everything works"
     return el("td", sign, class_="c-calm" if sign == "✓" else "c-down", title=f"Without {lost}: {effect}")
 
 
 def _pair_summary(pairs: MachinePairs) -> str:
-    """``Of 3 pairs, 3 stop writes and 0 stop reads.``, and the machines that are needed alone."""
+    """``Of 3 pairs, 3 stop writes and 0 stop the whole API.``, and the machines that are needed alone."""
     both = [outcome for outcome in pairs.outcomes if outcome.machines[0] != outcome.machines[1]]
     alone = [outcome for outcome in pairs.outcomes if outcome not in both]
     counts = [
-        f"{sum(not outcome.works.get(group, True) for outcome in both)} stop {text.GROUPS[group]}"
-        for group in ("write", "read")
+        f"{sum(not outcome.works['write'] for outcome in both)} stop writes",
+        f"{sum(not any(outcome.works.values()) for outcome in both)} stop the whole API",
     ]
     needed = [outcome.machines[0] for outcome in alone if not all(outcome.works.values())]
     single = f" Single points of failure: {text.enumeration(needed, 'and')}." if needed else ""
@@ -252,18 +252,22 @@ def _statements(result: ComparisonResult) -> Markup:
     """The statements. Those with a figure in this comparison come first."""
     findings = [(one, examine(one, result)) for one in STATEMENTS]
     findings.sort(key=lambda pair: pair[1] is None)
-    return el("dl", [_statement(one, found) for one, found in findings], class_="statements")
+    return el("dl", [_statement(result, one, found) for one, found in findings], class_="statements")
 
 
-def _statement(one: Statement, found: Finding | None) -> Markup:
+def _statement(result: ComparisonResult, one: Statement, found: Finding | None) -> Markup:
     sources = [fragment(el("a", name, href=address), " ") for name, address in one.sources.items()]
-    verdict, figures = "Not measured here", [f"It needs {one.needs}."]
+    verdict, figures = "Not measured here", []
     if found is not None:
         verdict, figures = found.verdict, [f"{name}: {figure}" for name, figure in found.figures.items()]
+    rows = [row for row in result.rows if one.experiment in row.experiments.values()]
+    evidence = el("a", "The runs", href=f"#{anchor(result, rows[0])}") if rows else None
+    if one.experiment and not rows:
+        evidence = el("code", f"ha run {one.experiment} --world sim --timings upstream")
     return el(
         "div",
         el("dt", f"“{one.words}” ", el("small", sources)),
-        el("dd", el("b", verdict), " ", [el("span", line) for line in figures]),
+        el("dd", el("b", verdict), " ", [el("span", line) for line in figures], el("span", evidence)),
     )
 
 
@@ -274,9 +278,15 @@ def _limits(result: ComparisonResult) -> Markup:
     limits = [
         "All machines share one computer: its processor, kernel and disk. The network is loopback.",
         f"Timings: {result.timings}.{timings_note(result)}",
-        "There is no TLS.",
+        "The clusters run without TLS.",
         "API server, scheduler, controllers and kubelet are small reimplementations.",
     ]
+    short = [run.round for run in result.runs if run.is_short]
+    if short:
+        limits.append(
+            f"From round {min(short) + 1} on, rounds are short: they measure only writes and consistent reads, and "
+            "their history is not checked. An interval from only a few full rounds is too narrow."
+        )
     return el("ul", [el("li", limit) for limit in limits])
 
 

@@ -8,18 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from statistics import median
-from typing import NamedTuple, TypeAlias, cast
+from typing import NamedTuple, TypeAlias
 
 import msgspec
 
 from ha.history.comparison import ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
-from ha.report.comparison import cell, outages, runs
-from ha.spec import TimingsPreset
-from ha.spec.timings import PRESETS, time_factor
+from ha.report.comparison import cell, full_runs, outages
 
-_ABOUT = 1.5
-"""Two times are about the same if their ratio is below this."""
+_API_GROUPS = ("write", "read", "cached-read")
+_ABOUT = 2
+"""Two times are about the same if their ratio is below this. etcd itself waits one to two election timeouts."""
 
 
 class Answer(NamedTuple):
@@ -37,9 +36,12 @@ class Statement(msgspec.Struct, frozen=True, kw_only=True):
     """A question ends with a question mark."""
     sources: dict[str, str]
     """Names and addresses of the pages that say or ask it."""
-    measure: Measure
-    needs: str = "another experiment"
-    """What a comparison must contain to examine it."""
+    measure: Measure = lambda _result, _shape: None
+    """Examines one of the compared topologies."""
+    measure_other: Callable[[FailureRun], Answer | None] = lambda _run: None
+    """Examines the run of `experiment` in `ComparisonResult.other_runs`."""
+    experiment: str = ""
+    """The experiment that tests it. Empty: the whole comparison does."""
 
 
 class Finding(NamedTuple):
@@ -51,6 +53,9 @@ class Finding(NamedTuple):
 def examine(statement: Statement, result: ComparisonResult) -> Finding | None:
     """Return the verdict over all topologies, or None if this comparison has no figure for the statement."""
     answers = {shape.name: statement.measure(result, shape) for shape in result.topologies}
+    for run in result.other_runs:
+        if run.experiment == statement.experiment:
+            answers[f"{run.topology}, simulated with the default timings"] = statement.measure_other(run)
     found = {name: answer for name, answer in answers.items() if answer is not None}
     if not found:
         return None
@@ -78,10 +83,11 @@ def _goes_on(experiment: str, *groups: str) -> Measure:
 
 
 def _is_unnoticed(experiment: str, etcd: str) -> Measure:
-    """Whether no request failed and nothing stopped, on topologies with stacked or external etcd."""
+    """Whether the API served every request without an outage, on topologies with stacked or external etcd."""
 
     def measure(result: ComparisonResult, shape: ComparedTopology) -> Answer | None:
-        found = [one for run in runs(result, shape.name, experiment) for one in run.outages.values()]
+        runs = full_runs(result, shape.name, experiment)
+        found = [one for run in runs for group, one in run.outages.items() if group in _API_GROUPS]
         if not found or shape.etcd != etcd:
             return None
         longest_s = max(one.longest_s for one in found)
@@ -113,52 +119,17 @@ def _external_always_pays(result: ComparisonResult, shape: ComparedTopology) -> 
     return Answer(all(helps), figure) if helps else None
 
 
-def _two_are_available(result: ComparisonResult, shape: ComparedTopology) -> Answer | None:
-    if shape.machines.get("control-plane") != 2:
+def _survives_the_loss(run: FailureRun) -> Answer | None:
+    if "write" not in run.outages:
         return None
-    alone = [
-        outcome.works["write"]
-        for pairs in result.pairs
-        for outcome in pairs.outcomes
-        if pairs.topology == shape.name and len(set(outcome.machines)) == 1 and "control" in outcome.machines[0]
-    ]
-    return (
-        Answer(all(alone), f"losing one of them stops writes in {alone.count(False)} of {len(alone)} cases")
-        if alone
-        else None
-    )
+    is_down = run.outages["write"].until_repair
+    effect = "stop until repair" if is_down else "continue"
+    return Answer(not is_down, f"writes {effect} after the loss of {text.plural(len(run.machines), 'machine')}")
 
 
-def _five_are_safer(result: ComparisonResult, shape: ComparedTopology) -> Answer | None:
-    three = next((one for one in result.topologies if one.etcd == shape.etcd and _members(one) == 3), None)
-    if three is None or _members(shape) != 5:
-        return None
-    down_s = {one.topology: one.down_s_per_year for one in result.reliability if one.group == "write"}
-    figure = f"writes stop for {text.long_time(down_s[shape.name])} a year, not {text.long_time(down_s[three.name])}"
-    latencies_ms = [
-        [run.p50_ms["write"] for run in result.undisturbed if run.topology == one.name] for one in (shape, three)
-    ]
-    if all(latencies_ms):
-        figure += "; a write takes {}, not {}".format(*(text.milliseconds(median(found)) for found in latencies_ms))
-    return Answer(down_s[shape.name] < down_s[three.name], figure)
-
-
-def _members(shape: ComparedTopology) -> int:
-    return shape.machines.get("control-plane" if shape.etcd == "stacked" else "etcd", 0)
-
-
-def _pods_move_within_a_minute(result: ComparisonResult, shape: ComparedTopology) -> Answer | None:
-    found_s = [
-        run.recovery_s["pods_running_elsewhere"]
-        for run in result.runs
-        if run.topology == shape.name and "pods_running_elsewhere" in run.recovery_s
-    ]
-    if not found_s or result.timings not in PRESETS:
-        return None
-    factor = time_factor("upstream", cast(TimingsPreset, result.timings))
-    taken_s = median(found_s)
-    figure = f"{text.seconds(taken_s)} with {result.timings} timings; a minute is {text.seconds(60 * factor)}"
-    return Answer(taken_s <= 60 * factor, figure)
+def _pods_move_within_a_minute(run: FailureRun) -> Answer | None:
+    taken_s = run.recovery_s.get("pods_running_elsewhere")
+    return None if taken_s is None else Answer(taken_s <= 60, f"they run elsewhere after {text.long_time(taken_s)}")
 
 
 def _takes_an_election_timeout(result: ComparisonResult, shape: ComparedTopology) -> Answer | None:
@@ -172,12 +143,12 @@ def _takes_an_election_timeout(result: ComparisonResult, shape: ComparedTopology
 
 
 def _returns_after_power_cut(result: ComparisonResult, shape: ComparedTopology) -> Answer | None:
-    found = [run for run in runs(result, shape.name, "cold-restart") if "write" in run.outages]
+    found = [run for run in full_runs(result, shape.name, "cold-restart") if "write" in run.outages]
     if not found:
         return None
     lasting_s = [_writes_after_repair_s(run) for run in found]
     returned = all(run.verdict == "pass" for run in found)
-    return Answer(returned, f"writes resumed {text.seconds(median(lasting_s))} after the machines were back")
+    return Answer(returned, f"writes resumed {text.seconds(median(lasting_s))} after the power returned")
 
 
 def _writes_after_repair_s(run: FailureRun) -> float:
@@ -198,45 +169,44 @@ STATEMENTS: Sequence[Statement] = [
             "kubenatives.com": f"{_KUBENATIVES}kubernetes-ha-quorum-split-brain",
         },
         measure=_goes_on("lose-quorum-and-recover", "read", "cached-read"),
-        needs="the failure lose-quorum-and-recover",
+        experiment="lose-quorum-and-recover",
     ),
     Statement(
         words="External etcd is a good trade every time.",
         sources={"kubenatives.com": f"{_KUBENATIVES}stacked-vs-external-etcd-the-production"},
         measure=_external_always_pays,
-        needs="a topology with stacked and one with external etcd",
     ),
     Statement(
         words="Two control planes are highly available.",
         sources={"k0s documentation": "https://docs.k0sproject.io/stable/high-availability/"},
-        measure=_two_are_available,
-        needs="a topology with two control planes",
+        measure_other=_survives_the_loss,
+        experiment="lose-one-of-two",
     ),
     Statement(
         words="An upgrade of a stacked control plane does not interrupt the API.",
         sources={"refuted in kubernetes/kubeadm#2991": f"{_GITHUB}kubernetes/kubeadm/issues/2991"},
         measure=_is_unnoticed("rolling-restart", "stacked"),
-        needs="the failure rolling-restart",
+        experiment="rolling-restart",
     ),
     Statement(
         words="Five etcd members are safer than three.",
         sources={
             "Kubernetes documentation": "https://kubernetes.io/docs/tasks/administer-cluster/configure-upgrade-etcd/"
         },
-        measure=_five_are_safer,
-        needs="topologies with three and with five members",
+        measure_other=_survives_the_loss,
+        experiment="lose-two-of-five",
     ),
     Statement(
         words="When a node dies, its Pods run elsewhere within a minute.",
         sources={"asked in canonical/microk8s#1127": f"{_GITHUB}canonical/microk8s/issues/1127"},
-        measure=_pods_move_within_a_minute,
-        needs="a failure of a worker that lasts long enough",
+        measure_other=_pods_move_within_a_minute,
+        experiment="kill-worker",
     ),
     Statement(
         words="When the etcd leader dies, failover takes about an election timeout.",
         sources={"etcd documentation": "https://etcd.io/docs/latest/op-guide/failures/"},
         measure=_takes_an_election_timeout,
-        needs="the failure kill-etcd-leader",
+        experiment="kill-etcd-leader",
     ),
     Statement(
         words="A load balancer hides the loss of an API server.",
@@ -245,30 +215,30 @@ STATEMENTS: Sequence[Statement] = [
             "exploring-kube-apiserver-load-balancers-for-on-premises-kubernetes-clusters"
         },
         measure=_is_unnoticed("kill-control-plane", "external"),
-        needs="the failure kill-control-plane on a topology with external etcd",
+        experiment="kill-control-plane",
     ),
     Statement(
         words="Two of three control planes are down. Can I still read?",
         sources={"kubernetes/kubeadm#2188": f"{_GITHUB}kubernetes/kubeadm/issues/2188"},
         measure=_goes_on("lose-two-control-planes", "read", "cached-read"),
-        needs="the failure lose-two-control-planes",
+        experiment="lose-two-control-planes",
     ),
     Statement(
         words="One external etcd member hangs. Do clients notice?",
         sources={"kubernetes/kubernetes#74718": f"{_GITHUB}kubernetes/kubernetes/issues/74718"},
         measure=_opposite(_is_unnoticed("pause-etcd-leader", "external")),
-        needs="the failure pause-etcd-leader on a topology with external etcd",
+        experiment="pause-etcd-leader",
     ),
     Statement(
         words="Can one slow disk stop all writes?",
         sources={"k3s-io/k3s#6604": f"{_GITHUB}k3s-io/k3s/issues/6604"},
         measure=_opposite(_goes_on("slow-disk-on-leader", "write")),
-        needs="the failure slow-disk-on-leader",
+        experiment="slow-disk-on-leader",
     ),
     Statement(
         words="Does a cluster return from a power cut without help?",
         sources={"k3s-io/k3s#2249": f"{_GITHUB}k3s-io/k3s/issues/2249"},
         measure=_returns_after_power_cut,
-        needs="the failure cold-restart",
+        experiment="cold-restart",
     ),
 ]

@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Sequence
 from statistics import median
 
-from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun
+from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, Difference, FailureRun
 from ha.report import text
-from ha.report.comparison import LED_ETCD, Cell, cell, hit_etcd_leader, outages, runs
+from ha.report.comparison import LED_ETCD, Cell, cell, full_runs
 from ha.report.lanes import Lane, Segment, Span
-from ha.report.markup import Markup, el, fragment
+from ha.report.markup import Markup, el, fragment, grid
 from ha.report.strips import moments
 from ha.report.timeline import axis, backdrop, draw_lane
 
@@ -45,19 +45,62 @@ def _summary(result: ComparisonResult, row: ComparedRow, shape: ComparedTopology
 
 
 def _timeline(result: ComparisonResult, row: ComparedRow) -> Markup:
-    by_topology = {shape.name: runs(result, shape.name, row.experiments[shape.name]) for shape in result.topologies}
+    by_topology = {
+        shape.name: full_runs(result, shape.name, row.experiments[shape.name]) for shape in result.topologies
+    }
     every = [run for found in by_topology.values() for run in found if run.outages]
     if not every:
         return el("p", "No run has a result.")
     span = Span(0.0, max(map(_end_s, every)), 0.0)
     measured = [group for group in text.GROUPS if any(group in run.outages for run in every)]
     groups = [group for group in measured if group == "write" or any(_is_stopped(run, group) for run in every)]
-    others = text.enumeration([text.GROUPS[group] for group in measured if group not in groups], "and")
-    blocks = [_topology(result, row, shape, by_topology[shape.name], groups, span) for shape in result.topologies]
+    blocks = [_topology(row, shape, by_topology[shape.name], groups, span) for shape in result.topologies]
     return fragment(
         el("div", blocks, axis(span), class_="timeline"),
-        el("p", f"No outage of {others}.", class_="note") if others else None,
+        _figures(result, row, measured),
     )
+
+
+def _figures(result: ComparisonResult, row: ComparedRow, groups: Sequence[str]) -> Markup:
+    """A table of outages and failed requests by operation group, and the time to full redundancy."""
+    names = [shape.name for shape in result.topologies]
+    differences = {one.group: one for one in result.differences if one.title == row.title}
+    rows = [
+        [
+            el("th", text.capitalized(text.GROUPS[group]), scope="row"),
+            *(_group_cost(result, row, name, group) for name in names),
+            *([el("td", _interval(differences[group]))] if group in differences else []),
+        ]
+        for group in groups
+    ]
+    redundancy = [el("td", _redundancy(full_runs(result, name, row.experiments[name]))) for name in names]
+    rows.append([el("th", "From repair to full redundancy", scope="row"), *redundancy])
+    return grid(["Longest outage", *names, *(["Difference (95 % interval)"] if differences else [])], rows)
+
+
+def _group_cost(result: ComparisonResult, row: ComparedRow, topology: str, group: str) -> Markup:
+    full = Cell.of(full_runs(result, topology, row.experiments[topology]), group).outages
+    failed, sent = sum(one.failed for one in full), sum(one.sent for one in full)
+    counts = el("small", f"{text.count(failed)} of {text.count(sent)} failed") if full else None
+    return el("td", str(cell(result, row, topology, group)), " ", counts)
+
+
+def _interval(found: Difference) -> str:
+    if not found.low_s and not found.high_s:
+        return "none"
+    middle, low, high = (
+        ("\N{MINUS SIGN}" if value_s < 0 else "+") + text.seconds(abs(value_s))
+        for value_s in (found.median_s, found.low_s, found.high_s)
+    )
+    return f"{middle} ({low} to {high})"
+
+
+def _redundancy(found: Sequence[FailureRun]) -> str:
+    taken_s = [run.redundant_s for run in found if run.redundant_s is not None]
+    if not taken_s:
+        return "not observed"
+    spread = f" ({text.seconds(min(taken_s))} to {text.seconds(max(taken_s))})" if len(set(taken_s)) > 1 else ""
+    return text.seconds(median(taken_s)) + spread
 
 
 def _is_stopped(run: FailureRun, group: str) -> bool:
@@ -72,7 +115,6 @@ def _end_s(run: FailureRun) -> float:
 
 
 def _topology(
-    result: ComparisonResult,
     row: ComparedRow,
     shape: ComparedTopology,
     found: Sequence[FailureRun],
@@ -86,12 +128,12 @@ def _topology(
         draw_lane(
             _outages(group, found, span),
             span,
-            _figure(_longest(outages(result, shape.name, row.experiments[shape.name], group))),
+            _figure(_longest(Cell.of(found, group))),
         )
         for group in groups
     ]
     marks = [
-        moments(text.PHASES[phase], taken_s, median(taken_s), span.end_s, _figure(text.seconds(median(taken_s))))
+        moments(text.PHASES[phase], taken_s, span.end_s)
         for phase in _PHASES
         if (taken_s := [run.recovery_s[phase] for run in found if phase in run.recovery_s])
     ]
@@ -120,7 +162,7 @@ def _figure(words: str) -> Markup:
 
 def _machines_hit(found: Sequence[FailureRun]) -> str:
     """``hit control-plane-2 ★``, with the number of rounds if they differ."""
-    hit = Counter(", ".join(run.machines) + (LED_ETCD if hit_etcd_leader(run) else "") for run in found if run.machines)
+    hit = Counter(", ".join(run.machines) + (LED_ETCD if run.hit_leader else "") for run in found if run.machines)
     if len(hit) > 1:
         return "hit " + "; ".join(f"{names} ({text.plural(n, 'round')})" for names, n in hit.items())
     return f"hit {next(iter(hit))}" if hit else ""

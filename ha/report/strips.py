@@ -6,6 +6,7 @@ scale per unit. The dots are SVG that stretches with the page; the labels are HT
 
 from __future__ import annotations
 
+import statistics
 from collections.abc import Callable, Sequence
 from itertools import chain
 from math import ceil, floor, log10
@@ -48,14 +49,21 @@ def strips(rows: Sequence[Row]) -> Markup:
     return el("figure", *drawn, el("figcaption", _NOTE), class_="strips")
 
 
-def moments(name: str, at_s: Sequence[float], median_s: float, end_s: float, *cells: Markup) -> Markup:
-    """Draw when an event happened in each round, as a lane of a timeline from 0 to `end_s`. `cells`: on the right."""
-
-    def percent(value_s: float) -> str:
-        return f"{100 * value_s / end_s:.2f}%"
-
+def moments(name: str, at_s: Sequence[float], end_s: float) -> Markup:
+    """Draw when an event happened in each round, as a lane of a timeline from 0 to `end_s`."""
     label = f"{name}: {', '.join(map(text.seconds, at_s))}"
-    return _lane(name, _svg(label, _dots(at_s, median_s, percent, "d-ours")), *cells)
+    middle = el("div", text.seconds(statistics.median(at_s)), class_="lane-figure")
+    return _lane(name, dot_strip(label, at_s, end_s), middle)
+
+
+def dot_strip(label: str, values: Sequence[float], end: float) -> Markup:
+    """Draw values and their median on a linear scale from 0 to `end`. `label`: for screen readers."""
+
+    def percent(value: float) -> str:
+        return f"{100 * value / end:.1f}%"
+
+    distinct = {percent(value): value for value in values}
+    return _svg(label, _dots(list(distinct.values()), statistics.median(values), percent, "d-ours"))
 
 
 class _Scale:

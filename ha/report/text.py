@@ -64,7 +64,7 @@ def seconds(value: float | None) -> str:
     """``0.038`` → ``38 ms``, ``1.5`` → ``1.50 s``, ``75`` → ``75.0 s``; None → ``—``."""
     if value is None:
         return "—"
-    if value < 1:
+    if round(value, 3) < 1:
         return f"{value * 1000:.0f} ms"
     return f"{value:.2f} s" if value < 10 else f"{value:.1f} s"
 

@@ -15,10 +15,10 @@ from ha.spec.override import fit_timings, override_topology, scale_times
 from ha.spec.problems import Problems, Report, report_duplicates
 from ha.spec.timings import nearest_preset, time_factor
 from ha.spec.vocabulary import Engine, TimingsPreset, WorldName
-from ha.spec.workloads import check_workload_fields
+from ha.spec.workloads import WORKLOADS, check_workload_fields
 
-_SIMULATED_SHARE = 0.5
-"""Factor for the times and request rates of simulated comparisons. Virtual time has no noise, so less load suffices."""
+_RATE_FACTORS = {"fast": 1.0, "upstream": 0.2}
+"""By timings. Runs with upstream timings take ten times as long, but a tenth of the rate would miss short outages."""
 _UNDISTURBED_S = 0.5
 """How long the clients run before the first fault, with fast timings."""
 _OBSERVE_S = 0.05
@@ -63,8 +63,8 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         list[Workload],
         Meta(
             min_length=1,
-            description="The clients of every run, with rates for fast timings. With upstream timings everything takes "
-            "ten times as long, so the rates are a tenth.",
+            description="The clients of every run, with rates for fast timings. With upstream timings the rates "
+            "are a fifth.",
         ),
     ]
     pace: Annotated[
@@ -72,10 +72,16 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Meta(
             gt=0,
             le=10,
-            description="Factor for the times of the experiments. Shorter failures allow more rounds. "
-            "Simulations halve this factor and the request rates.",
+            description="Factor for the times of the experiments. Shorter failures allow more rounds.",
         ),
     ] = 1.0
+    full_rounds: Annotated[
+        Annotated[int, Meta(ge=1)] | None,
+        Meta(
+            description="How many of the rounds are whole runs with all clients and checks. The others are short: they "
+            "end as soon as writes and reads succeed, so they miss outages that begin later. Default: all."
+        ),
+    ] = None
     world: Annotated[WorldName, Meta(description="real: processes on loopback. sim: virtual time.")] = "real"
     engine: Annotated[
         Engine | None, Meta(description="What implements the store. Default: the engine of each topology.")
@@ -102,12 +108,12 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         """Return the scenario that injects a failure into one of the `shapes`."""
         experiment = self.experiments[failure.experiment_on(shape)]
         slower = time_factor("fast", nearest_preset(shape.timings))
-        rate_factor = (_SIMULATED_SHARE if self.world == "sim" else 1) / slower
+        rate_factor = _RATE_FACTORS[nearest_preset(shape.timings)]
         workloads = [
             msgspec.structs.replace(one, rate_per_s=None if one.pace_per_s is None else one.pace_per_s * rate_factor)
             for one in self.workloads
         ]
-        paced = scale_times(fit_timings(experiment, shape), self.effective_pace)
+        paced = scale_times(fit_timings(experiment, shape), self.pace)
         compared = msgspec.structs.replace(
             _begin_faults_at(paced, _UNDISTURBED_S * slower),
             workloads=workloads,
@@ -123,9 +129,9 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         )
 
     @property
-    def effective_pace(self) -> float:
-        """Factor for the times of the experiments, in the world of this comparison."""
-        return self.pace * (_SIMULATED_SHARE if self.world == "sim" else 1)
+    def first_short_round(self) -> int:
+        """The index of the first short round, or `rounds` if there is none."""
+        return min(self.rounds, self.full_rounds or self.rounds)
 
     def obstacle(self, shape: Topology, failure: ComparedFailure) -> str | None:
         """Return why a failure cannot be injected into a topology, or None if it can."""
@@ -137,6 +143,8 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         report_duplicates([shape.name for shape in self.shapes], "of", "topology", report)
         report_duplicates([failure.title for failure in self.failures], "failures", "title", report, field=".title")
         check_workload_fields(self.workloads, "workloads", present, report)
+        if not any("write" in WORKLOADS[one.type].operations for one in self.workloads):
+            report("workloads", "no workload writes", allowed="a workload that writes, such as create or register")
         for i, shape in enumerate(self.shapes):
             rules.topology(shape, below(f"of[{i}]", report))
             if self.world == "sim":

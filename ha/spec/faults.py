@@ -38,12 +38,15 @@ class FaultKind(NamedTuple):
 
 _LINK_EVIDENCE = "every process confirms it; the bytes and connections that it held up"
 _DISK_EVIDENCE = "every process confirms it; the syncs that failed"
+_BOOT_JITTER_S_MAX = 20
+"""The injector allows 30 s for undoing a fault."""
 _INSIDE_ONLY = "works only inside our own programs"
 
 FAULT_KINDS: dict[FaultName, FaultKind] = {
     "kill": FaultKind(
         "SIGKILL to every process of a node, or to one. In sim, a killed node also loses its unsynced data",
         "the exits of all processes",
+        optional=("jitter",),
     ),
     "pause": FaultKind(
         "SIGSTOP to every process of a node, or to one; SIGCONT undoes it",
@@ -182,6 +185,11 @@ def check_fields(fault: Fault, path: str, report: Report) -> None:
             report(f"{path}.{name}", f"{fault.fault} does not take {name!r}", allowed=allowed)
     if fault.target.component is not None and not kind.component:
         report(f"{path}.target.component", f"{fault.fault} hits whole nodes, not processes", allowed="no component")
+    if fault.fault == "kill" and fault.jitter_s is not None:
+        if fault.target.component is not None:
+            report(f"{path}.jitter", "only a whole node can boot later", allowed="no jitter, or no component")
+        if fault.jitter_s > _BOOT_JITTER_S_MAX:
+            report(f"{path}.jitter", f"{fault.jitter_s:g}s is too long", allowed=f"at most {_BOOT_JITTER_S_MAX}s")
     if fault.source is not None:
         _check_source(fault.source, fault.target, f"{path}.from", report)
 

@@ -224,9 +224,12 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     latency_s: Annotated[Period | None, Meta(description="delay, slow-disk: the latency that is added.")] = field(
         name="latency", default=None
     )
-    jitter_s: Annotated[Period | None, Meta(description="delay: up to this much more latency, at random.")] = field(
-        name="jitter", default=None
-    )
+    jitter_s: Annotated[
+        Period | None,
+        Meta(
+            description="delay: up to this much more latency, at random. kill: each node boots up to this much later."
+        ),
+    ] = field(name="jitter", default=None)
     bytes_per_s: Annotated[
         Annotated[float, Meta(ge=1, le=1e12)] | None, Meta(description="bandwidth: the limit of each link.")
     ] = None

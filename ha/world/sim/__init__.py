@@ -7,7 +7,7 @@ Read in this order: `scheduling` (how trio becomes deterministic), `clock`, `wir
 
 from ha.world.sim.clock import StuckError, call_after, interrupt
 from ha.world.sim.escape import EscapeError
-from ha.world.sim.fork import fork
+from ha.world.sim.fork import fork, run_in_fork
 from ha.world.sim.scheduling import simulate
 from ha.world.sim.trace import Trace, first_difference
 from ha.world.sim.world import SimWorld, open_world
@@ -22,5 +22,6 @@ __all__ = [
     "fork",
     "interrupt",
     "open_world",
+    "run_in_fork",
     "simulate",
 ]

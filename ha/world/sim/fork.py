@@ -6,13 +6,20 @@ the wake-ups of the other. So the new process replaces them.
 
 from __future__ import annotations
 
+import gc
 import os
+import pickle
 import select
 import socket
-from typing import Any
+import traceback
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar
 
+import trio
 from trio._core import _run
 from trio._core._wakeup_socketpair import WakeupSocketpair
+
+T = TypeVar("T")
 
 
 def fork() -> int:
@@ -29,6 +36,47 @@ def fork() -> int:
             waiters.current_flags = 0
             io._update_registrations(descriptor)  # noqa: SLF001
     return pid
+
+
+async def run_in_fork(function: Callable[[trio.Nursery], Awaitable[T]]) -> T:
+    """Run `function` in a copy of the simulation, and return its result. This simulation does not advance meanwhile.
+
+    The copy ends when `function` returns, without waiting for the tasks in its nursery. Raises what `function` raises,
+    and ChildProcessError if the copy crashed.
+    """
+    readable, writable = os.pipe()
+    gc.freeze()  # so that the collections of the copy leave the shared memory alone
+    pid = fork()
+    if pid == 0:
+        try:
+            os.close(readable)
+            async with trio.open_nursery() as nursery:
+                try:
+                    result: T | Exception = await function(nursery)
+                except Exception as error:  # noqa: BLE001  (the parent raises it)
+                    error.add_note(traceback.format_exc())
+                    result = error
+                with os.fdopen(writable, "wb") as pipe:
+                    pickle.dump(result, pipe)
+                os._exit(0)
+        finally:
+            traceback.print_exc()
+            os._exit(1)
+    gc.unfreeze()
+    result = pickle.loads(_wait_output(pid, readable, writable))  # noqa: S301  (from our own copy)
+    if isinstance(result, Exception):
+        raise result
+    return result
+
+
+def _wait_output(pid: int, readable: int, writable: int) -> bytes:
+    """Return what a child process writes to a pipe. Raises ChildProcessError if the process fails."""
+    os.close(writable)
+    with os.fdopen(readable, "rb") as pipe:
+        output = pipe.read()
+    if code := os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]):
+        raise ChildProcessError(f"a copy of the simulation ended with exit code {code}")
+    return output
 
 
 def _replace(pair: WakeupSocketpair) -> None:

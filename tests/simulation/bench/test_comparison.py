@@ -6,6 +6,7 @@ import pytest
 
 from ha.bench.comparison import compare
 from ha.history.comparison import ComparisonResult
+from ha.report.comparison_statements import STATEMENTS, examine
 from ha.spec.comparison import Comparison
 from ha.spec.load import load
 from tests.unit.bench.test_measure import Listener
@@ -19,6 +20,7 @@ measure: comparison
 of: [single-node, single-node-external]
 world: sim
 rounds: 2
+full_rounds: 1
 pace: 0.3
 failures:
   - {title: Power cut, experiment: cold-restart}
@@ -51,8 +53,19 @@ def test_each_failure_runs_once_per_topology_and_round(compared: ComparisonResul
 def test_power_cut_stops_writes_until_the_machines_are_back(compared: ComparisonResult) -> None:
     for run in compared.runs:
         assert run.outages["write"].until_repair
-        assert run.outages["write"].longest_s >= run.faults[0].end_s
-        assert run.redundant_s is not None
+        assert run.is_short == (run.round == 1)
+        if not run.is_short:
+            assert run.outages["write"].longest_s >= run.faults[0].end_s
+            assert run.redundant_s is not None
+
+
+def test_other_runs_settle_their_statements(compared: ComparisonResult) -> None:
+    experiments = {run.experiment for run in compared.other_runs}
+    assert {one.experiment: examine(one, compared).verdict for one in STATEMENTS if one.experiment in experiments} == {
+        "lose-one-of-two": "Does not hold",
+        "lose-two-of-five": "Holds",
+        "kill-worker": "Does not hold",
+    }
 
 
 def test_only_cached_reads_work_without_etcd(compared: ComparisonResult) -> None:

@@ -77,7 +77,7 @@ def machine_pairs(topology: str) -> MachinePairs:
         lost = set(pair)
         members = CONTROL_PLANES if topology == "stacked-3" else MEMBERS
         reads = "load-balancer" not in lost
-        return {"read": reads, "write": reads and len(lost.intersection(members)) < 2}
+        return {"cached-read": reads, "write": reads and len(lost.intersection(members)) < 2}
 
     names = MACHINES[topology]
     outcomes = [PairOutcome(machines=pair, works=works(pair)) for pair in combinations_with_replacement(names, 2)]
@@ -116,6 +116,7 @@ def comparison() -> ComparisonResult:
         differences=[
             Difference(title="Lose two control planes", group="write", median_s=-4.7, low_s=-5.2, high_s=-4.3),
             Difference(title="Lose the etcd leader's machine", group="write", median_s=-0.03, low_s=-0.08, high_s=0.02),
+            Difference(title="Freeze the etcd leader's machine", group="write", median_s=3.1, low_s=2.7, high_s=3.4),
         ],
         pairs=[machine_pairs(name) for name in names],
         reliability=[

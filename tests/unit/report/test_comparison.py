@@ -31,7 +31,7 @@ def outage(longest_s: float, *, until_repair: bool = False) -> GroupOutage:
     ],
 )
 def test_cell_shows_the_median_and_the_range(outages: list[GroupOutage], words: str) -> None:
-    assert str(Cell(outages=outages)) == words
+    assert str(Cell(outages=outages, lengths_s=[one.longest_s for one in outages])) == words
 
 
 def result(outages: dict[str, dict[str, GroupOutage]], yearly_s: dict[str, float]) -> ComparisonResult:

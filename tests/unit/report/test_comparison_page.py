@@ -10,7 +10,7 @@ import msgspec
 from ha.cli.parser import parser
 from ha.history.comparison import ComparisonResult, FailureRun
 from ha.report import comparison_page
-from ha.report.comparison import advice
+from ha.report.comparison import Cell, advice
 from tests.unit.report.compared import FAILURES, ROUNDS, comparison
 from tests.unit.report.views import Page
 
@@ -50,8 +50,22 @@ def test_answer_comes_first_and_the_commands_last() -> None:
 
 def test_matrix_shows_outage_range_and_machines() -> None:
     words = page().words
-    assert "down until repair 4.73 s (4.30 s to 5.16 s) · 2 control planes" in words
-    assert "165 ms 150 ms to 180 ms · 1 etcd machine" in words
+    assert "down until repair 3 rounds · 2 control planes" in words
+    assert "165 ms 150 ms to 180 ms · 3 rounds · 1 etcd machine" in words
+
+
+def test_each_failure_shows_failed_requests_and_redundancy() -> None:
+    words = page().words
+    assert "Reads 198 ms (180 ms to 216 ms) 15 of 600 failed" in words
+    assert words.count("full redundancy 500 ms 500 ms") == len(FAILURES)
+
+
+def test_short_round_does_not_shorten_an_outage_until_repair() -> None:
+    full = next(run for run in RESULT.runs if run.outages["write"].until_repair)
+    cut_off = msgspec.structs.replace(full.outages["write"], longest_s=0.3)
+    short = msgspec.structs.replace(full, is_short=True, outages={"write": cut_off})
+    found = Cell.of([full, short, short], "write")
+    assert (len(found.outages), found.median_s) == (3, full.outages["write"].longest_s)
 
 
 def test_each_round_links_to_its_report() -> None:
@@ -77,8 +91,8 @@ def test_links_within_the_page_lead_somewhere() -> None:
 
 def test_difference_is_shown_only_if_its_interval_excludes_zero() -> None:
     words = page().words
-    assert "4.30 s to 5.20 s shorter" in words
-    assert words.count("95 % interval") == 1
+    assert "2.70 s to 3.40 s longer" in words
+    assert words.partition("What else stops")[0].count("95 % interval") == 1
 
 
 def test_failures_that_decide_the_choice_are_open() -> None:
@@ -96,7 +110,9 @@ def test_pairs_show_what_stops() -> None:
     titles = [value for _, name, value in page().attributes if name == "title"]
     assert "Without etcd-2 and etcd-1: no writes" in titles or "Without etcd-1 and etcd-2: no writes" in titles
     assert "Without control-plane-1 and etcd-1: everything works" in titles
-    assert "Of 21 pairs, 9 stop writes and 6 stop reads. Single points of failure: load-balancer." in page().words
+    assert (
+        "Of 21 pairs, 9 stop writes and 6 stop the whole API. Single points of failure: load-balancer." in page().words
+    )
 
 
 def test_commands_are_accepted() -> None:

@@ -3,9 +3,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from ha.history.comparison import ComparisonResult, GroupOutage, Reliability
+from ha.history.comparison import ComparisonResult, GroupOutage
 from ha.report.comparison_statements import STATEMENTS, Finding, examine
-from tests.unit.report.compared import comparison
+from tests.unit.report.compared import comparison, outage
 
 RESULT = comparison()
 
@@ -42,7 +42,7 @@ def test_nothing_is_answered_without_a_run() -> None:
         ("read-only", "Does not hold"),
         ("good trade", "Does not hold"),
         ("upgrade of a stacked", "Does not hold"),
-        ("election timeout", "Does not hold"),
+        ("election timeout", "Holds"),
         ("load balancer", "Holds"),
         ("Can I still read", "Only on external-3"),
         ("Do clients notice", "Yes"),
@@ -60,32 +60,26 @@ def test_verdict_follows_from_the_figures(part: str, verdict: str) -> None:
 def test_other_figures_give_another_verdict() -> None:
     reads = with_runs("lose-quorum-and-recover", outages={"read": served()})
     assert found("read-only", reads) == Finding("Holds", dict.fromkeys(("stacked-3", "external-3"), "reads: no outage"))
-    failover = with_runs("kill-etcd-leader", outages={"write": served(0.11)})
+    failover = with_runs("kill-etcd-leader", outages={"write": served(0.5)})
     finding = found("election timeout", failover)
     assert finding is not None
-    assert finding.verdict == "Holds"
+    assert finding.verdict == "Does not hold"
     errors = found("load balancer", with_runs("kill-control-plane", outages={"write": served(failed=3)}))
     assert errors == Finding("Does not hold", {"external-3": "9 of 300 requests failed, no outage"})
 
 
-def test_pods_are_compared_with_a_minute_of_the_default_timings() -> None:
-    def moving(taken_s: float) -> ComparisonResult:
-        return with_runs("kill-control-plane", recovery_s={"pods_running_elsewhere": taken_s})
-
-    assert found("within a minute") is None
-    quick, slow = found("within a minute", moving(5.9)), found("within a minute", moving(6.1))
-    assert quick is not None
-    assert slow is not None
-    assert (quick.verdict, slow.verdict) == ("Holds", "Does not hold")
-
-
-def test_five_members_are_compared_with_three() -> None:
-    three = RESULT.topologies[0]
-    five = msgspec.structs.replace(three, name="stacked-5", machines={"control-plane": 5})
-    yearly = [
-        Reliability(topology=name, group="write", probability=0, down_s_per_year=s, simulated_s_per_year=s)
-        for name, s in (("stacked-3", 300.0), ("stacked-5", 1.0))
-    ]
-    result = msgspec.structs.replace(RESULT, topologies=[three, five], runs=[], reliability=yearly, undisturbed=[])
-    assert found("Five") is None
-    assert found("Five", result) == Finding("Holds", {"stacked-5": "writes stop for 1.00 s a year, not 5.0 min"})
+@pytest.mark.parametrize(
+    ("part", "experiment", "fields", "verdict"),
+    [
+        ("within a minute", "kill-worker", {"recovery_s": {"pods_running_elsewhere": 59.0}}, "Holds"),
+        ("within a minute", "kill-worker", {"recovery_s": {"pods_running_elsewhere": 61.0}}, "Does not hold"),
+        ("Five", "lose-two-of-five", {"outages": {"write": served(1.2)}}, "Holds"),
+        ("Two control planes", "lose-one-of-two", {"outages": {"write": outage(None, "write", 0)}}, "Does not hold"),
+    ],
+)
+def test_other_runs_settle_statements(part: str, experiment: str, fields: dict, verdict: str) -> None:
+    run = msgspec.structs.replace(RESULT.runs[0], experiment=experiment, **fields)
+    assert found(part) is None
+    finding = found(part, msgspec.structs.replace(RESULT, other_runs=[run]))
+    assert finding is not None
+    assert finding.verdict == verdict

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from ha.bench.comparison import _lasts_until_repair
+from ha.bench.outages import _lasts_until_repair
 from ha.history.result import Window
 
 

@@ -1,0 +1,20 @@
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from ha.bench import short_rounds
+from ha.spec.comparison import ComparedFailure
+from ha.spec.load import load_benchmark
+
+pytestmark = pytest.mark.e2e
+
+
+async def test_cluster_recovers_between_the_failures_of_a_round(tmp_path: Path) -> None:
+    """Otherwise the second failure would cost the quorum."""
+    spec = msgspec.structs.replace(load_benchmark("stacked-or-external"), timings="upstream")
+    scenario = spec.scenario(spec.shapes[0], ComparedFailure(title="Kill", experiment="kill-etcd-leader"))
+    runs = await short_rounds.run_real([scenario, scenario], 0, tmp_path)
+    assert [(run.verdict, run.outages["write"].until_repair) for run in runs] == [("pass", False)] * 2

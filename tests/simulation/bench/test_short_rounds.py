@@ -1,0 +1,32 @@
+from __future__ import annotations
+
+import pytest
+
+from ha.bench import short_rounds
+from ha.history.comparison import FailureRun
+from ha.spec.comparison import ComparedFailure, Comparison
+from ha.spec.load import load_benchmark
+
+
+def simulate(experiments: list[str], rounds: int) -> list[FailureRun]:
+    spec = load_benchmark("stacked-or-external")
+    assert isinstance(spec, Comparison)
+    scenarios = [spec.scenario(spec.shapes[0], ComparedFailure(title=name, experiment=name)) for name in experiments]
+    return short_rounds.simulate(scenarios, range(rounds))
+
+
+@pytest.fixture(scope="module")
+def failovers() -> list[FailureRun]:
+    return simulate(["kill-etcd-leader"], 6)
+
+
+def test_each_round_measures_another_election(failovers: list[FailureRun]) -> None:
+    assert all(run.verdict == "pass" and run.hit_leader and not run.outages["write"].until_repair for run in failovers)
+    assert len({run.outages["write"].longest_s for run in failovers}) > 3
+
+
+def test_earlier_failures_do_not_affect_a_round(failovers: list[FailureRun]) -> None:
+    quorum, restarts, failover = simulate(["lose-quorum-and-recover", "rolling-restart", "kill-etcd-leader"], 1)
+    assert quorum.outages["write"].until_repair
+    assert len(restarts.machines) == len(restarts.faults) == 3
+    assert failover == failovers[0]
