@@ -119,6 +119,6 @@ def _parse_field(text: str, name: str, low: int, high: int, names: tuple[str, ..
 def _parse_number(text: str, name: str, low: int, names: tuple[str, ...]) -> int:
     if text.upper() in names:
         return low + names.index(text.upper())
-    if not (text.isascii() and text.isdecimal()):
+    if not (text.isascii() and text.isdecimal() and len(text) < 10):
         raise CronError(f"failed to parse {name}: {text!r}")
     return int(text)

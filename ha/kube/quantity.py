@@ -11,9 +11,10 @@ from fractions import Fraction
 from math import ceil
 
 QUANTITY_PATTERN = (
-    r"^([+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+))(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|n|u|[eE][+-]?[0-9]{1,3})?$"
+    r"^([+-]?(?:[0-9]{1,99}(?:\.[0-9]{0,99})?|\.[0-9]{1,99}))"
+    r"(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|n|u|[eE][+-]?[0-9]{1,3})?$"
 )
-"""An exponent has at most three digits, because the value is an exact number."""
+"""The digits of number and exponent are limited, because the value is an exact number."""
 _PATTERN = re.compile(QUANTITY_PATTERN)
 _SUFFIX = {
     "n": Fraction(1, 10**9),

@@ -10,7 +10,7 @@ import orjson
 import pytest
 
 from ha.kube.kinds import KINDS, Kind
-from tests.fakes.apiserver import Api, api_server
+from tests.fakes.apiserver import PODS, Api, api_server, pod
 from tests.fakes.objects import draw_object
 from tests.fakes.world import FakeWorld
 
@@ -131,6 +131,16 @@ async def test_a_hostile_body_is_rejected(world: FakeWorld, name: str) -> None:
             method, path = "PATCH" if "patch" in content_type else "PUT", "/api/v1/namespaces/default?fieldManager=m"
             response = await api.request(method, path, HOSTILE[name], content_type=content_type)
             assert 400 <= response.status < 500, (content_type, response.body[:300])
+
+
+async def test_huge_numbers_cause_no_internal_error(world: FakeWorld) -> None:
+    huge = "1" * 5000
+    async with api_server(world) as api:
+        await api.post(PODS, pod("p", nodeName="n", terminationGracePeriodSeconds=2**63 - 1))
+        await api.delete(f"{PODS}/p")
+        await api.get(f"{PODS}?resourceVersion={huge}", expect=400)
+        await api.get(f"{PODS}?labelSelector=a>{huge}", expect=400)
+        await api.post("/api/v1/nodes", {"metadata": {"name": "n"}, "status": {"capacity": {"cpu": huge}}}, expect=400)
 
 
 async def test_an_object_can_be_sent_as_yaml(world: FakeWorld) -> None:

@@ -24,6 +24,9 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import NAMESPACE, PRIORITY_CLASS, Object
 from ha.kube.meta import FOREGROUND, ORPHAN, timestamp
 
+_GRACE_PERIOD_MAX_S = 2**32
+"""A much longer one would end after the year 9999."""
+
 
 class Preconditions(msgspec.Struct, frozen=True, rename="camel"):
     uid: str | None = None
@@ -122,7 +125,7 @@ class Deletion:
 
     def _mark_deleted(self, strategy: Strategy, obj: Object, grace_period_s: int) -> None:
         meta = obj["metadata"]
-        meta["deletionTimestamp"] = timestamp(self._registry.wall_clock() + grace_period_s)
+        meta["deletionTimestamp"] = timestamp(self._registry.wall_clock() + min(grace_period_s, _GRACE_PERIOD_MAX_S))
         meta["deletionGracePeriodSeconds"] = grace_period_s
         if strategy.generation:
             meta["generation"] = meta.get("generation", 0) + 1

@@ -193,7 +193,7 @@ def _check_field(strategy: Strategy, field: str) -> None:
 
 def parse_revision(text: str) -> int:
     """Parse a resourceVersion. An empty one is 0. Raises ApiError (400)."""
-    if text and not (text.isascii() and text.isdecimal()):
+    if text and not (text.isascii() and text.isdecimal() and len(text) < 19):
         why = f'resourceVersion: Invalid value: "{text}": strconv.ParseUint: parsing "{text}": invalid syntax'
         raise errors.bad_request(why)
     return int(text or 0)

@@ -94,7 +94,7 @@ def _port_of_pod(pod: Object, wanted: str) -> int:
     if not wanted:
         return int(ports[0]["containerPort"]) if ports else _DEFAULT_PORT
     named = next((port["containerPort"] for port in ports if port.get("name") == wanted), wanted)
-    if not str(named).isdecimal() or not 0 < int(named) < 65536:
+    if not str(named).isdecimal() or len(str(named)) > 5 or not 0 < int(named) < 65536:
         raise errors.bad_request(f"invalid port {wanted!r}")
     return int(named)
 

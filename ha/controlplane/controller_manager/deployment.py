@@ -229,7 +229,7 @@ def _size(replica_set: Object) -> Size:
 
 def _revision(obj: Object) -> int:
     text = annotations_of(obj).get(_REVISION, "0")
-    return int(text) if text.isdecimal() else 0
+    return int(text) if text.isdecimal() and len(text) < 19 else 0
 
 
 def _next_revision(old: list[Object]) -> int:

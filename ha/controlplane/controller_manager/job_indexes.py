@@ -13,7 +13,7 @@ from ha.kube.meta import annotations_of
 
 INDEX = "batch.kubernetes.io/job-completion-index"
 """An annotation and a label of the Pods."""
-_RANGE = re.compile(r"(\d+)(?:-(\d+))?")
+_RANGE = re.compile(r"(\d{1,9})(?:-(\d{1,9}))?")
 
 
 def indexed_pod(job: Object, pod: Object, index: int) -> Object:
@@ -39,7 +39,7 @@ def indexed_pod(job: Object, pod: Object, index: int) -> Object:
 def index_of(pod: Object) -> int:
     """Return the index of a Pod, or -1."""
     text = annotations_of(pod).get(INDEX, "")
-    return int(text) if text.isdecimal() else -1
+    return int(text) if text.isdecimal() and len(text) < 10 else -1
 
 
 def format_indexes(indexes: Iterable[int]) -> str:
