@@ -280,6 +280,7 @@ def _limits(result: ComparisonResult) -> Markup:
         f"Timings: {result.timings}.{timings_note(result)}",
         "The clusters run without TLS.",
         "API server, scheduler, controllers and kubelet are small reimplementations.",
+        "Our API server avoids a frozen external etcd member quickly. A real one (1.28) kept using it for 40 s.",
     ]
     short = [run.round for run in result.runs if run.is_short]
     if short:

@@ -88,3 +88,13 @@ def test_healing_a_core_leaves_the_rest_broken() -> None:
         ("undo", "partition", ["links"]),
         ("undo", "pause", ["etcd-4", "etcd-5"]),
     ]
+
+
+def test_nodes_boot_one_by_one_after_a_kill_with_jitter() -> None:
+    async def main() -> list[FaultEvent]:
+        async with open_world(nodes=list(SHAPE.node_roles), seed=1) as world:
+            return await inject(world, Fault(fault="kill", target=Target(select="all"), at_s=0, for_s=1, jitter_s=2))
+
+    _, undone = simulate(main, seed=1)
+    assert undone.attested
+    assert 0.5 < undone.took_s < 2.1
