@@ -5,6 +5,7 @@ the group, so the cost does not depend on how long the cluster has been running.
 
 Clients that send only a few requests per second need a stricter rule. One of them that waits for a broken server would
 look like an outage until another one succeeds. So at least two must begin to wait, or fail, since the last success.
+And a short wait counts as slow, not as down: on a slow network there is one after nearly every success.
 """
 
 from __future__ import annotations
@@ -19,7 +20,9 @@ from ha.history import Operation
 from ha.history.result import Window
 from ha.report.lanes import Change, is_lost_race, success
 
-_SPARSE_FLOOR_S = 0.25
+SPARSE_FLOOR_S = 0.8
+_SLOW_S, _SLOW_FOR_S = 0.2, 1.5
+"""After a request that took this long, its group is shown as slow for that long."""
 
 
 class Group(msgspec.Struct):
@@ -33,7 +36,12 @@ class Group(msgspec.Struct):
     down_since_s: float | None = None
     """Begin of the current outage."""
     changes: list[Change] = []
-    """Whether all requests succeeded, or only some."""
+    """Whether all requests succeeded, or only some, or slowly."""
+    slow_until_s: float = 0.0
+
+    @property
+    def is_slow(self) -> bool:
+        return self.measured_to_s < self.slow_until_s
 
 
 class Availability:
@@ -67,6 +75,8 @@ class Availability:
                     continue
                 self.groups[name] = Group(measured_to_s=min(one.invoked_s for one in operations))
             group = self.groups[name]
+            if self._is_sparse and any((one.completed_s or now_s) - one.invoked_s > _SLOW_S for one in operations):
+                group.slow_until_s = now_s + _SLOW_FOR_S
             _note_success(group, operations)
             group.unmeasured += operations
             ended += [(name, window) for window in self._measure(name, group, waiting.get(name, []), now_s)]
@@ -105,7 +115,7 @@ def _is_common(window: Window, operations: Iterable[Operation], now_s: float) ->
         if window.start_s <= one.invoked_s < window.end_s
         and (one.outcome == "fail" or (one.completed_s or now_s) - one.invoked_s > FLOOR_S)
     }
-    return len(clients) > 1 and window.end_s - window.start_s >= _SPARSE_FLOOR_S
+    return len(clients) > 1 and window.end_s - window.start_s >= SPARSE_FLOOR_S
 
 
 def _note_success(group: Group, operations: list[Operation]) -> None:
@@ -113,5 +123,7 @@ def _note_success(group: Group, operations: list[Operation]) -> None:
         return
     complete = all(one.outcome == "ok" for one in operations)
     change = success(min(one.completed_s or one.invoked_s for one in operations), complete=complete)
-    if not group.changes or group.changes[-1].state != change.state:
+    if complete and change.at_s < group.slow_until_s:
+        change = change._replace(state="part", title="some requests were slow")
+    if not group.changes or group.changes[-1].title != change.title:
         group.changes.append(change)

@@ -148,7 +148,7 @@ _STEPS = (
         "The path of a write",
         "The load balancer passes the request of a client to an API server, and that one asks etcd. The etcd leader "
         "(★) copies the write to the other members. It is done when a majority has it on disk.",
-        "The line “writes”: this page writes a few times per second, and blue means success. “Reads” need a majority "
+        "The line “writes”: blue means success, yellow slow or partly failing, and red down. “Reads” need a majority "
         "too. “Cached reads” come from the memory of one API server.",
         needs=lambda shape: shape.count("control-plane") > 0,
     ),
@@ -190,7 +190,7 @@ _STEPS = (
         "Freeze the leader",
         "A frozen machine is worse than a dead one: its connections stay open. The others wait for {election} before "
         "they elect a new leader, and clients wait for responses that do not come.",
-        "“Writes” turns red. Compare the outage with that of the killed leader.",
+        "“What happened” shows how long writes waited. Compare it with the killed leader.",
         "Freeze the etcd leader",
         _fault("pause", "etcd-leader"),
         _has_quorum,

@@ -115,7 +115,7 @@ class Observations:
 
     def _shown_of_clients(self) -> list[tuple[object, ...]]:
         groups = self.clients.groups.items() if self.is_settled else ()
-        return [(name, one.down_since_s, len(one.outages), one.changes[-1:]) for name, one in groups]
+        return [(name, one.down_since_s, one.is_slow, len(one.outages), one.changes[-1:]) for name, one in groups]
 
     def restart(self, now_s: float) -> None:
         """Forget the current state, because it was not observed for a while. The faults and entries stay.

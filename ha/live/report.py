@@ -6,6 +6,7 @@ It has no verdict. The clients of the live view keep no history, so the checkers
 from __future__ import annotations
 
 from ha.live import view
+from ha.live.availability import SPARSE_FLOOR_S
 from ha.live.observations import HISTORY_S, Observations
 from ha.report.lanes import Span
 from ha.report.markup import asset, el, folded, page, section
@@ -55,5 +56,5 @@ def _finding(seen: Observations, span: Span) -> str:
     since = span.clock(max(span.start_s, writes.changes[0].at_s))[:-2]
     lengths_s = [window.end_s - window.start_s for window in writes.outages if window.end_s > span.start_s]
     if not lengths_s:
-        return f"No outage of writes since {since}"
+        return f"No outage of writes over {seconds(SPARSE_FLOOR_S)} since {since}"
     return f"{plural(len(lengths_s), 'outage')} of writes since {since}, {seconds(sum(lengths_s))} in total"

@@ -9,7 +9,7 @@
     POST /faults      inject a fault; the body is a `ha.spec.Fault` in JSON
     POST /undo        undo the faults of one node, or of all
 
-The APIs of the cluster need no credentials on loopback, so reading needs none either. A fault needs the token, which
+Reading needs no credentials: the listener accepts only the same user and root. A fault needs the token, which
 only the owner of the cluster can read. To keep out foreign web pages, the host name of every request must be a loopback
 address, and a page of another origin may only link to this one.
 

@@ -87,6 +87,8 @@ def clients(seen: Observations, span: Span, now_s: float | None = None) -> Marku
             bars.append(Segment(start_s=group.down_since_s, end_s=span.end_s, state="bad", title=title))
             down = "" if now_s is None else seconds(now_s - group.down_since_s)
             state = el("b", "down for ", el("span", down, data_since=round(group.down_since_s, 3)), class_="no")
+        elif group.is_slow:
+            state = el("b", "slow", class_="unknown")
         elif group.outages:
             last = group.outages[-1]
             state = el("span", f"ok; last outage {seconds(last.end_s - last.start_s)}")
@@ -154,16 +156,17 @@ def _look(seen: Observations, node: NodeRecord) -> NodeLook:
 
 
 def _chip(seen: Observations, node: NodeRecord, name: str, *, hit: bool, is_off: bool) -> Chip:
-    label = name
+    label, look = name, chip_look(name)
     if name == "etcd":
         label = f"etcd {_STAR} leader" if seen.leader == node.name else "etcd"
     elif seen.active.get(name) == node.name and not is_off:
         label = f"{name} {_STAR}"
     elif name == "kube-apiserver" and not is_off and not hit:
         state = api_server_state(seen, node.name)
-        label = name if state in ("", "ready") else f"{name}: {state}"
+        if state not in ("", "ready"):
+            label, look = f"{name}: {state}", "unready"
     state = "off" if is_off else "hit" if hit else ""
-    return Chip(name=name, label=label, look=chip_look(name), state=state, action=f"{label} on {node.name}")
+    return Chip(name=name, label=label, look=look, state=state, action=f"{label} on {node.name}")
 
 
 def _pods(seen: Observations, node: NodeRecord, *, is_off: bool) -> list[Chip]:

@@ -32,7 +32,7 @@ class Chip(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     label: str
     look: str = "other"
-    """Selects the colour: ``etcd``, ``kube-apiserver``, ``pod`` or ``other``."""
+    """Selects the colour: ``etcd``, ``kube-apiserver``, ``pod``, ``unready`` or ``other``."""
     state: str = ""
     """``hit`` by a fault, ``off`` or healthy."""
     action: str | None = None

@@ -121,3 +121,16 @@ def test_old_outages_are_forgotten_but_not_the_current_state() -> None:
     clients.forget(before_s=4.0)
     assert group.outages == []
     assert [change.state for change in group.changes] == ["good"]
+
+
+def test_slow_network_is_no_series_of_outages() -> None:
+    clients = Availability(is_sparse=True)
+    for second in range(1, 5):
+        for client in (0, 1):
+            clients.add(write(second, second + 0.4, client=client))
+        assert clients.measure(second + 0.5) == []
+    group = clients.groups["write"]
+    assert group.is_slow
+    clients.add(write(9.0, 9.01))
+    clients.measure(9.1)
+    assert [change.state for change in group.changes] == ["part", "good"]
