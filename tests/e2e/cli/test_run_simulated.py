@@ -69,7 +69,7 @@ def test_replay_shows_the_election_in_a_browser(simulated: tuple[dict, Path]) ->
         happened = page.locator("#events b").locator("visible=true").all_inner_texts()
         assert happened == [f"{killed} (the etcd leader) is down"]
         page.locator("#status [data-state=down]").wait_for()
-        while leader.get_attribute("data-node") == killed:
+        while not leader.count() or leader.get_attribute("data-node") == killed:
             page.get_by_text("Next event").click()
         leader.click()
         page.locator("#panel h2", has_text="etcd on").wait_for()
