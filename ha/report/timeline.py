@@ -8,6 +8,7 @@ that they stay readable at any width.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from math import ceil
 
 from ha.history.result import FaultRecord, Run
@@ -85,6 +86,7 @@ def backdrop(faults: Iterable[Segment], span: Span) -> Markup:
     return el("div", el("div", ticks, bands, class_="tape"), class_="backdrop", aria_hidden="true")
 
 
+@lru_cache(maxsize=4)  # the live view draws the same one several times per second
 def axis(span: Span) -> Markup:
     marks = []
     for i, at_s in enumerate(_ticks_s(span)):
@@ -108,11 +110,11 @@ def draw_group(group: LaneGroup, span: Span) -> Markup:
 def draw_lane(lane: Lane, span: Span, *cells: Markup) -> Markup:
     """A row with its name on the left. `cells`: shown on the right."""
     description = f"{lane.name}. " + "; ".join(segment.title for segment in lane.segments[:40]) + "."
-    holders = list(dict.fromkeys(segment.label for segment in lane.segments if segment.state == "held"))
+    holders = tuple(dict.fromkeys(segment.label for segment in lane.segments if segment.state == "held"))
     bars = el(
         "svg",
         el("title", description),
-        *(_bar(segment, lane, span, holders) for segment in lane.segments),
+        *(_bar(segment, lane.layers, span, holders) for segment in lane.segments),
         attrs={"viewBox": f"0 0 1000 {_LANE_HEIGHT}", "preserveAspectRatio": "none"},
         role="img",
         aria_label=description,
@@ -127,11 +129,12 @@ def draw_lane(lane: Lane, span: Span, *cells: Markup) -> Markup:
     )
 
 
-def _bar(segment: Segment, lane: Lane, span: Span, holders: list[str]) -> Markup:
+@lru_cache(maxsize=2048)
+def _bar(segment: Segment, layers: int, span: Span, holders: tuple[str, ...]) -> Markup:
     y, height = _HEIGHTS[segment.state]
     if segment.layer is not None:
-        y = (y + segment.layer * _LANE_HEIGHT) / lane.layers
-        height *= (1 - _LAYER_GAP) / lane.layers
+        y = (y + segment.layer * _LANE_HEIGHT) / layers
+        height *= (1 - _LAYER_GAP) / layers
     left = _share(segment.start_s, span) * 1000
     shortest = 2.5 / span.zoom  # even the shortest outage is visible
     width = max(shortest, _share(segment.end_s, span) * 1000 - left)

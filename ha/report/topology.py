@@ -10,6 +10,7 @@ between their nodes.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 
 import msgspec
 
@@ -227,6 +228,7 @@ def _node(node: NodeRecord, x: float, y: float, width: float, height: float, loo
     return el("g", _button(head, look.action, look.state, node=node.name), *chips, badge)
 
 
+@lru_cache(maxsize=1024)  # the live view draws the same ones several times per second
 def _chip(chip: Chip, x: float, y: float, width: float, node: str) -> Markup:
     shapes = fragment(
         el("rect", x=x, y=y, width=width, height=_CHIP - 4, rx=4, class_="t-chip"),
