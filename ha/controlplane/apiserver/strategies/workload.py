@@ -35,7 +35,7 @@ _MUTABLE_OF_STATEFUL_SET = frozenset(
         "updateStrategy",
     }
 )
-_PERCENT = re.compile(r"\d+%")
+_PERCENT = re.compile(r"[0-9]{1,9}%")
 _NEGATIVE = "must be greater than or equal to 0"
 
 
