@@ -94,6 +94,8 @@ async def _loaded_cluster(world: World, scenarios: Sequence[Scenario]) -> AsyncI
         loaded = _LoadedCluster(cluster, host, view, experiments[0])
         await loaded.load.set_up()
         async with loaded.load.running():
+            # Clients connect with their first request, so they get the same warm-up as in a full round.
+            await trio.sleep(min((fault.at_s for fault in experiments[0].faults), default=0))
             yield loaded
             nursery.cancel_scope.cancel()
 
@@ -181,7 +183,7 @@ class _LoadedCluster:
             reason="; ".join(errors),
             hit_leader=any(leader in one.nodes for one in faults),
         )
-        if errors:
+        if errors or not faults:
             return run
         operations = [*self._operations, *self.load.outstanding]
         return with_outages(run, faults, operations, unavailability(operations, start_s, end_s))
