@@ -50,7 +50,7 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     live_path: str = "/livez"
     """A backend is degraded if only this path returns 200."""
     check_tls: Credentials | None = None
-    """The authority of backends with TLS. Only checks need it: the TLS of clients passes through."""
+    """The certificate authority that health checks trust. Client connections pass through without being decrypted."""
     fall: _Count = 2
     """Number of consecutive worse check results that lower the state of a backend."""
     rise: _Count = 1

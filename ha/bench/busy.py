@@ -1,7 +1,7 @@
 """Keeps every core busy, as a build next to the cluster does.
 
-The computations run in the world of the system under test. Linux may divide the processor between sessions first, so
-processes of another session would disturb it on some machines more than on others.
+The busy loops run in the same world, and so in the same process session, as the system under test. Some kernels divide
+the processor between sessions first. In another session, the effect of the loops would depend on the machine.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import trio
 from ha.world import Host, World
 
 NODES = [f"busy-{core}" for core in sorted(sched_getaffinity(0))]
-"""The world needs these nodes."""
+"""One node per core. The caller of `cores` must create its world with these nodes."""
 
 
 @asynccontextmanager

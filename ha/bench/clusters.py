@@ -51,7 +51,7 @@ async def running_cluster(
 ) -> AsyncIterator[RunningCluster]:
     """A cluster that is ready until the context ends. `emit` gets its events. Raises NotReadyError.
 
-    `spare_nodes` exist in its world, but are no part of it.
+    `spare_nodes` are added to the world, but do not join the cluster.
     """
     begun_s = trio.current_time()
     nodes = list(topology.node_roles)

@@ -60,7 +60,7 @@ _ROUNDS_PER_BOOT = 10
 """Short rounds that share one simulated boot."""
 _LAST_STEP = "simulating every pair of machines, and other topologies"
 _OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.15, "lose-two-of-five": 0.2}
-"""Names and paces. They test common statements about topologies and failures that a comparison does not contain."""
+"""The pace of each extra experiment. They test the common statements that the compared failures do not cover."""
 _OTHER_LOAD = [Workload(type="create", rate_per_s=1.0), Workload(type="deployment", replicas=4)]
 _RESAMPLES = 2000
 _REPAIR_S = 4 * 3600.0
@@ -173,7 +173,7 @@ def _finished(session: Session[_Figures]) -> list[_Figures]:
 
 
 def _relative_to(directory: Path, run: FailureRun) -> FailureRun:
-    """Shorten the path of a run in `directory`. Runs of an interrupted comparison stay in its directory."""
+    """Shorten the path of a run if it is in `directory`. Runs from before an interruption are in another one."""
     return msgspec.structs.replace(run, directory=run.directory.removeprefix(f"../{directory.name}/"))
 
 
@@ -275,7 +275,7 @@ def _run_full(step: _Step, directory: Path, keep: Callable[[Run, Path], None], r
     keep(run, directory)
     if not scenario.experiment.faults:
         return _Figures(undisturbed=[_undisturbed(step, run.result)])
-    # This path is also valid from the directory of a comparison that continues this one.
+    # A resumed comparison has a new directory next to this one. The path works from both.
     path = Path("..", *directory.parts[-3:])
     return _Figures(runs=[outages.summarize(run, step.rounds[0], str(path))])
 

@@ -38,7 +38,7 @@ from ha.world import Host, Random, World, sim
 
 _READY_S = 60.0
 _SUCCESSES = 3
-"""An operation group has recovered after this many successes of requests that were sent after the fault."""
+"""An operation group has recovered when this many requests, all sent after the fault, have succeeded."""
 _ELECTIONS_WITHOUT_QUORUM = 3
 """A round that kills the etcd quorum ends after this many election timeouts, unless a write succeeds."""
 
@@ -134,7 +134,7 @@ class _LoadedCluster:
         """Inject the faults, and return what the clients noticed. Cancelling `injections` undoes the faults."""
         random = Random(f"{experiment.name}/{round_}")
         leader = await self._view.etcd_leader()
-        # Members draw their election timeout at each heartbeat. Without one, all forks would have the same timeouts.
+        # Wait for a heartbeat, at which members draw a new election timeout. Otherwise all forks would share theirs.
         await trio.sleep(self._timings.etcd_heartbeat * random.uniform(2, 4))
         self._operations.clear()
         self._events.clear()
@@ -190,7 +190,7 @@ class _LoadedCluster:
 
 
 def _stages(experiment: Experiment) -> list[tuple[list[Fault], float]]:
-    """Split a schedule into stages: their faults, which begin at once, and their longest duration.
+    """Split a schedule into stages. Return the faults of each, shifted to start at 0, and its time limit.
 
     Each step of a rolling restart is a stage, so that it can begin as soon as the cluster is ready. Any other schedule
     is a single stage.

@@ -42,7 +42,7 @@ _SEED = 1
 _OURS, _ETCD = "ours", "etcd"
 _JSON, _GRPC, _MULTIPLEXED = "JSON", "gRPC", "gRPC, shared"
 _APIS = {_OURS: (_JSON, _MULTIPLEXED), _ETCD: (_GRPC, _MULTIPLEXED)}
-"""The fastest API with one connection per client, and with one for all. etcd's JSON gateway only translates to gRPC."""
+"""Each store's fastest API with one connection per client, and with a shared one. etcd's JSON gateway is slower."""
 _PATHS: dict[StoreOperation, str] = {
     "put": "/v3/kv/put",
     "read": "/v3/kv/range",

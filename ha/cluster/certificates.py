@@ -1,7 +1,7 @@
 """The certificates of a cluster, which ``kubeadm init`` writes to /etc/kubernetes/pki.
 
-As with kubeadm, etcd has its own authority. A member accepts every certificate of its authority, so with a single one a
-kubelet could bypass the API server. Unlike kubeadm, a component uses one certificate as a server and as a client.
+As with kubeadm, etcd has its own authority. A member accepts every certificate from that authority. If the API shared
+it, a kubelet could bypass the API server. Unlike with kubeadm, a component uses one certificate as server and client.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class Certificates(msgspec.Struct, frozen=True, kw_only=True):
     components: dict[tuple[str, str], Credentials] = {}
     """By node and component."""
     admin: dict[int, Credentials] = {}
-    """Those of the administrator, for each port with TLS."""
+    """The administrator's credentials, by server port."""
     root_ca: str = ""
     """The certificate of the authority that clients of the API trust, in PEM."""
 

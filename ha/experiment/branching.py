@@ -4,8 +4,8 @@ Scenarios with the same seed, cluster and clients are equal until the faults beg
 moment and waits. For each scenario it forks, which copies the simulated cluster within milliseconds, and the copy
 continues with the faults of that scenario. The result is the same as without a fork, event by event.
 
-The first scenario runs without a fork. It fills the caches of the interpreter and the libraries, which every fork would
-otherwise fill again. So does the first one with a control plane.
+Two scenarios run without a fork: the first with a control plane, and the first without one. They fill the caches of the
+interpreter and the libraries, which every fork would otherwise fill again.
 
 At any time there is one waiting process, and one that continues. Both die with the process that started them.
 """

@@ -45,9 +45,9 @@ class ManualFaults:
         self.changes = trio.lowlevel.ParkingLot()
         """Tasks that wait for the moment when a fault is injected or undone."""
         self.changed_at = -inf
-        """The last such moment, on trio's clock."""
+        """When a fault was last injected or undone, on trio's clock."""
         self.injected_at = -inf
-        """The same of injections alone."""
+        """When a fault was last injected, on trio's clock."""
         self._cluster = cluster
         self._host = host
         self._now_s = now_s

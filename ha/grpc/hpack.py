@@ -116,7 +116,7 @@ class HeaderDecoder:
 
     def _evict(self) -> None:
         """Remove the oldest entries. An entry that exceeds the whole table empties it (section 4.4)."""
-        self._repeated = None  # every change of the table ends here
+        self._repeated = None  # every change of the table calls this method
         while self._size_bytes > self._max_bytes:
             self._size_bytes -= _size(self._table.pop())
 

@@ -1,7 +1,7 @@
 """Serves gRPC calls on one HTTP/2 connection.
 
 One task per connection receives, and every call runs in a worker task. So a call can wait for the store while others
-continue. A new task is a large part of the cost of a call, so workers wait for further calls until the connection ends.
+continue. Starting a task is expensive, so workers are reused until the connection ends.
 There is at most one task that sends. It starts when there is output, so the responses of calls that end together share
 one write.
 
@@ -68,7 +68,7 @@ class Call:
         self._error: StatusError | None = None
         self._ended = self._has_headers = False
         self._received: trio.lowlevel.ParkingLot | None = None
-        """Created by the first wait. Most calls have their only message before they start."""
+        """Created by the first wait. Most calls never wait: their only message has already arrived."""
 
     async def receive(self) -> bytes | None:
         """Return the client's next message, or None if it sends no more. Raises StatusError."""

@@ -56,7 +56,7 @@ class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def ended_outages(self) -> dict[str, GroupOutage]:
-        """The outages whose length is known. A short round does not wait for the end of an outage until repair."""
+        """The outages whose length is known. A short round does not wait for outages that need a repair."""
         return {group: one for group, one in self.outages.items() if not (self.is_short and one.until_repair)}
 
 

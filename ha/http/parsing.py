@@ -129,7 +129,7 @@ class RequestReader:
                 self._set_rejection(431, "request header too large")
 
     def discard(self) -> None:
-        """Free all bodies. Reader and parser refer to each other, and the next garbage collection may be far away."""
+        """Free all bodies. Reader and parser form a reference cycle, which only a garbage collection would free."""
         self.requests.clear()
         self._body.clear()
 

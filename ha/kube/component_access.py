@@ -1,6 +1,6 @@
 """Who may use the port of a kubelet, a scheduler or a controller-manager.
 
-Upstream's components send an access review to the API server. These decide by the client's certificate alone, so their
+Upstream's components send an access review to the API server. Ours decide by the client's certificate alone, so their
 metrics stay available while the control plane is down.
 """
 
@@ -16,7 +16,7 @@ _TEXT = "text/plain; charset=utf-8"
 
 
 def restricted(handler: Handler, tls: Credentials | None) -> Handler:
-    """With TLS, let only administrators and API servers request more than the health."""
+    """With TLS, restrict a handler to administrators and API servers. Health checks stay public."""
 
     async def handle(request: Request) -> Response | StreamingResponse | Tunnel:
         if request.path not in _PUBLIC_PATHS:

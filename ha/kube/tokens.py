@@ -9,7 +9,7 @@ import orjson
 from ha.kube.kinds import Object
 
 LIFETIME_S = 3600
-"""Unless a request names another."""
+"""The default lifetime of a token."""
 
 
 def claims_of(token: str) -> Object:

@@ -5,7 +5,7 @@ the group, so the cost does not depend on how long the cluster has been running.
 
 Clients that send only a few requests per second need a stricter rule. One of them that waits for a broken server would
 look like an outage until another one succeeds. So at least two must begin to wait, or fail, since the last success.
-And a short wait counts as slow, not as down: on a slow network there is one after nearly every success.
+A short wait counts as slow, not as down. Otherwise a slow network would show an outage after nearly every success.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from ha.report.lanes import Change, is_lost_race, success
 
 SPARSE_FLOOR_S = 0.8
 _SLOW_S, _SLOW_FOR_S = 0.2, 1.5
-"""After a request that took this long, its group is shown as slow for that long."""
+"""A request that takes over `_SLOW_S` marks its group as slow for `_SLOW_FOR_S`."""
 
 
 class Group(msgspec.Struct):

@@ -59,7 +59,7 @@ class Observations:
         self._unwritten: FaultEvent | None = None
         """The latest fault, until a later write has succeeded."""
         self._pause: tuple[float, float] | None = None
-        """From that fault to that write, until it is measured."""
+        """The times of that fault and that write. Cleared by `_report_pause`."""
         self._settled_s = 0.0
         self.is_settled = True
         """Whether the state of everything is known."""
@@ -106,7 +106,7 @@ class Observations:
         self._forget(now_s - HISTORY_S)
 
     def _report_pause(self) -> None:
-        """Report what a fault cost if it was too little for an outage."""
+        """Report how long writes paused after a fault, unless the pause counts as an outage."""
         if self._pause is not None:
             (fault_s, written_s), self._pause = self._pause, None
             if all(window.end_s < fault_s for window in self.clients.groups["write"].outages):

@@ -34,7 +34,7 @@ _API_CLIENTS = (
 _STORE_CLIENTS = (Workload(type="store", clients=6, rate_per_s=6, keys=4),)
 
 
-class _ThriftyObserver(Observer):
+class _AdaptiveObserver(Observer):
     """Polls often only when something happens."""
 
     def __init__(
@@ -49,8 +49,8 @@ class _ThriftyObserver(Observer):
             await self._faults.changes.park()
 
 
-class _ThriftyArrivals(Arrivals):
-    """Frequent only when something happens. Arrivals that find no free client are dropped."""
+class _AdaptiveArrivals(Arrivals):
+    """Raises the request rate right after a fault. A request is skipped if no client is free."""
 
     def __init__(self, faults: ManualFaults, rate_per_s: float | None) -> None:
         super().__init__(rate_per_s)
@@ -68,7 +68,7 @@ class _ThriftyArrivals(Arrivals):
 
 async def observe(host: Host, plan: Plan, faults: ManualFaults, seen: Observations, now_s: Callable[[], float]) -> None:
     """Observe until cancelled."""
-    observer = _ThriftyObserver(host, plan, faults, emit=seen.event, now_s=now_s)
+    observer = _AdaptiveObserver(host, plan, faults, emit=seen.event, now_s=now_s)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(observer.run)
         while True:
@@ -102,5 +102,5 @@ async def _run_clients(
     await load.set_up()
     begin_s = now_s()
     seen.outstanding = lambda: load.outstanding
-    async with load.running(partial(_ThriftyArrivals, faults)):
+    async with load.running(partial(_AdaptiveArrivals, faults)):
         await trio.sleep_forever()

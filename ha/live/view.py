@@ -31,7 +31,7 @@ _BLOCK_S = 60.0
 """The timeline is drawn up to the end of the current block of this length."""
 _SLOW_S = 0.1
 _KILLED_S = 0.1
-"""A killed process restarts without a click, so its fault ends without one."""
+"""How long the fault "kill" lasts for a process. It restarts automatically, so the user need not undo the fault."""
 _ENTRIES_SHOWN = 60
 _STAR = "★"
 _LOST = "No connection. Is the cluster still up?"
@@ -75,7 +75,7 @@ def timeline(faults: Sequence[FaultRecord], span: Span, *content: Markup) -> Mar
 
 
 def clients(seen: Observations, span: Span, now_s: float | None = None) -> Markup:
-    """Whether requests succeed, for each group. Without `now_s` the script counts the current outage."""
+    """Whether requests succeed, for each group. Without `now_s`, the browser updates the length of an outage."""
     lanes = []
     for name, noun in GROUPS.items():
         group = seen.clients.groups.get(name)

@@ -29,7 +29,7 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     outages: list[GroupOutage]
     """One for each run with a result."""
     lengths_s: list[float]
-    """Of the outages whose end was observed, or of all if there is no such outage."""
+    """The lengths of the outages that ended. If none did, the observed lengths of all."""
 
     @classmethod
     def of(cls, found: Sequence[FailureRun], group: str) -> Cell:

@@ -372,7 +372,7 @@ class Host(Protocol):
         ...
 
     def secret_bytes(self, count: int) -> bytes:
-        """Random bytes for a key. In the real world they do not follow from the seed, unlike those of `random`."""
+        """Random bytes for a key. Unlike `random`, they depend on the seed only in a simulation."""
         ...
 
     def actual_port(self, port: int) -> int:
@@ -421,7 +421,7 @@ class World(Protocol):
     def client(self, name: str, tls: Mapping[int, Credentials] | None = None) -> AbstractAsyncContextManager[Host]:
         """A host outside the cluster, in this process, for a client of the cluster. It has no process table.
 
-        `tls`: by port, the credentials with which it dials by default.
+        `tls`: the default credentials of its connections, by server port.
         """
         ...
 

@@ -67,8 +67,8 @@ class Network(Dialler, Protocol):
         `identify`: external programs connect to this port. Find out which node each connection comes from, and close
         those that no node dialled. This takes some milliseconds per connection.
 
-        `tls`: clients must use TLS, and send first. They need a certificate of that authority, or with
-        `allow_anonymous` none at all. After its first data a stream has the client's ``identity``.
+        `tls`: clients must use TLS, and send first. They need a certificate from that authority.
+        `allow_anonymous` also accepts clients without one. The first receive sets the stream's ``identity``.
         """
         ...
 

@@ -20,9 +20,9 @@ class Identity(msgspec.Struct, frozen=True):
 
 
 class Credentials(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The authority that one end of a connection trusts, and the certificate that it shows, if any.
+    """The authority that one end of a connection trusts, and the certificate that it presents, if any.
 
-    In the real world the fields are paths of PEM files. They are no secrets, so a configuration may contain them.
+    In the real world the fields are paths of PEM files. Paths are not secret, so a configuration may contain them.
     """
 
     authority: str
@@ -30,7 +30,7 @@ class Credentials(msgspec.Struct, frozen=True, omit_defaults=True):
     key: str = ""
 
     def anonymous(self) -> Credentials:
-        """Return the credentials of a client that trusts the same authority and shows no certificate."""
+        """Return the credentials of a client that trusts the same authority and presents no certificate."""
         return Credentials(self.authority)
 
 
@@ -43,7 +43,7 @@ class Authority(Protocol):
         ...
 
     def issue(self, name: str, identity: Identity, addresses: Sequence[str] = ()) -> Credentials:
-        """Issue a client certificate. With `addresses`, IP addresses or DNS names, it is also valid for a server there.
+        """Issue a client certificate. It is also a server certificate for `addresses`: IP addresses or DNS names.
 
         `name` must be unique for this authority.
         """

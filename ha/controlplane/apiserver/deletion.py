@@ -25,7 +25,7 @@ from ha.kube.kinds import NAMESPACE, PRIORITY_CLASS, Object
 from ha.kube.meta import FOREGROUND, ORPHAN, timestamp
 
 _GRACE_PERIOD_MAX_S = 2**32
-"""A much longer one would end after the year 9999."""
+"""Keeps ``deletionTimestamp`` below the year 9999, the limit of `datetime`."""
 
 
 class Preconditions(msgspec.Struct, frozen=True, rename="camel"):

@@ -199,7 +199,7 @@ def go_json_error(raw: bytes) -> str:
     """Describe invalid JSON in the words of Go's ``encoding/json``, which upstream's messages contain."""
     text = raw.decode("latin-1")
     try:
-        json.loads(text, parse_int=float)  # an int has a limit of digits
+        json.loads(text, parse_int=float)  # `int` rejects very long numbers
     except RecursionError:
         return "exceeded max depth"
     except json.JSONDecodeError as error:

@@ -123,7 +123,7 @@ class Registry:
         wall_clock: Callable[[], float],
         secure: bool,
     ) -> None:
-        """`secure`: new Pods get credentials. Clients in Pods use them only over TLS."""
+        """`secure`: mount a token in new Pods. It is useless without TLS, which in-cluster clients require."""
         self._secure = secure
         self.store = store
         self.strategies = strategies

@@ -39,7 +39,7 @@ class Route:
     proxied_path: str = ""
     """The path after the subresource ``proxy``, without the first slash."""
     user: User = ANONYMOUS
-    """Who requests it."""
+    """The user who sent the request."""
 
     def require(self, method: str) -> None:
         """Raise ApiError (405) if the path does not support the method."""

@@ -4,7 +4,7 @@ A request other than a watch has a timeout of `_REQUEST_TIMEOUT_S`, as upstream.
 shorter.
 
 Above `_IN_FLIGHT_MAX` concurrent requests the server responds with 429. Kubelets, the control plane and all other users
-are counted separately, so a flood of requests cannot take the place of heartbeats and leader elections. As upstream,
+are counted separately, so a flood of requests cannot crowd out heartbeats and leader elections. As upstream,
 ``system:masters`` is exempt. Upstream's priority levels also have queues.
 """
 
@@ -45,7 +45,9 @@ from ha.world import Host
 
 _REQUEST_TIMEOUT_S = 60
 _IN_FLIGHT_MAX = {"read": 400, "write": 200}
-_ELECTED = frozenset({"system:kube-scheduler", "system:kube-controller-manager", "system:cloud-controller-manager"})
+_CONTROL_PLANE_USERS = frozenset(
+    {"system:kube-scheduler", "system:kube-controller-manager", "system:cloud-controller-manager"}
+)
 _AGGREGATED = "application/json;g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryList"
 _OPENAPI_PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _OPENAPI_PROTOBUF_OLD = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
@@ -215,7 +217,7 @@ class Server:
 def _priority_level(user: User) -> str:
     if ADMINISTRATORS in user.groups:
         return "exempt"
-    return "control-plane" if user.name in _ELECTED else "nodes" if user.node else "others"
+    return "control-plane" if user.name in _CONTROL_PLANE_USERS else "nodes" if user.node else "others"
 
 
 def _verb(request: Request, route: Route) -> str:

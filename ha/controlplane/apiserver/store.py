@@ -263,7 +263,7 @@ async def compact_periodically(store: Store, interval_s: float, log: Callable[..
     keeps the history of one to two intervals, even while servers start and stop. The next turn makes up for a
     failed one.
 
-    Unlike upstream, an interval ends early when much was written, because our store keeps its history in memory.
+    Unlike upstream, an interval ends early after heavy writes, because our store keeps its history in memory.
     """
     version, revision = 0, 0
     while True:

@@ -56,7 +56,7 @@ class CertificateSigningController(Controller):
             raise ValueError(f"invalid usages for a client certificate: {', '.join(spec['usages'])}")
         lifetime_s = min(max(spec.get("expirationSeconds", _LIFETIME_MAX_S), _LIFETIME_MIN_S), _LIFETIME_MAX_S)
         identity, certificate = self._host.sign_request(self._tls.authority, b64decode(spec["request"]), lifetime_s)
-        if ADMINISTRATORS in identity.groups or identity == API_SERVER:  # no role limits them, so none can be revoked
+        if ADMINISTRATORS in identity.groups or identity == API_SERVER:  # their access could never be revoked
             raise ValueError(f"the group {ADMINISTRATORS} and the user {API_SERVER.user} are not allowed")
         return certificate
 

@@ -71,7 +71,7 @@ class ReplicaSetController(PodOwnerController):
         if failure is None:
             return [c for c in shown if c.get("type") != REPLICA_FAILURE]
         if condition(owner, REPLICA_FAILURE) is not None:
-            return shown  # each message names another Pod, and each change of the status would cause another attempt
+            return shown  # keep the first message: a new one would change the status, and trigger a retry at once
         failed = {"type": REPLICA_FAILURE, "status": "True", "reason": "FailedCreate", "message": failure.message}
         return with_condition(shown, failed, self._now())
 

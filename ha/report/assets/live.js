@@ -8,7 +8,7 @@ function takeToken() {
 
 let serverTime = 0, receivedAt = 0, source = null, messageTimer = 0, marked = null;
 let scrolledTo = null; // the end of the visible minute, if it is not now
-let queuedFault = null; // of the tour: it waits for a healthy cluster
+let queuedFault = null; // the next fault of the tour, sent once the cluster is healthy
 const isLost = () => document.body.classList.contains("lost");
 const isHealthy = () => $("status").firstElementChild.dataset.state === "healthy";
 const now = () => serverTime + (isLost() ? 0 : (performance.now() - receivedAt) / 1000);

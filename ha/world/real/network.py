@@ -125,7 +125,7 @@ class LoopbackNetwork:
     ) -> None:
         """`routes` are those of its process, None for a client. `disks`: the directory of all disks.
 
-        `tls`: by port, the credentials with which it dials by default.
+        `tls`: the default credentials of `dial`, by server port.
         """
         self._tls = tls or {}
         self._tls_client = cache(TlsClient)

@@ -1,11 +1,11 @@
 """TLS on top of any stream, so that the faults of a link act on the encrypted bytes.
 
-`trio.SSLStream` takes locks and runs other tasks several times per call, because a renegotiation lets a read write and
-a write read. Here renegotiation is off. After the handshake a send only encrypts and sends, and a receive only receives
-and decrypts. So TLS adds no task switch.
+`trio.SSLStream` takes locks and runs other tasks several times per call, because during a renegotiation a receive may
+have to send, and the reverse. Here renegotiation is off. After the handshake a send only encrypts and sends, and a
+receive only receives and decrypts. So TLS adds no task switch.
 
-A client shakes hands when it dials. A server does so in its first receive, so that a silent client delays no other.
-Hence the client must send first.
+A client runs the handshake when it dials. A server runs it in its first receive, so that a silent client does not delay
+other clients. So the client must send first.
 
 Handshakes are the main cost: each watch and each health check is a connection. With OpenSSL 3.0 a full one takes about
 4 ms at each end. Resuming a session takes a tenth of that in TLS 1.2, and saves almost nothing in TLS 1.3. So our
@@ -39,7 +39,7 @@ def server_context(credentials: Credentials, *, allow_anonymous: bool) -> ssl.SS
     """Raises OSError."""
     context = _load(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), credentials)
     context.verify_mode = ssl.CERT_OPTIONAL if allow_anonymous else ssl.CERT_REQUIRED
-    context.num_tickets = 0  # of TLS 1.3
+    context.num_tickets = 0  # affects only TLS 1.3
     context.set_alpn_protocols(["http/1.1", "h2"])  # HTTP/2 is only for gRPC, whose clients offer nothing else
     return context
 
@@ -75,7 +75,7 @@ class TlsStream(trio.abc.HalfCloseableStream):
         )
         self._is_established = self._is_sending = self._has_ended = False
         self.identity: Identity | None = None
-        """Of the client, at the server's end."""
+        """The identity of the client. Set only at the server's end."""
 
     @property
     def peer(self) -> str:
@@ -171,13 +171,13 @@ class TlsStream(trio.abc.HalfCloseableStream):
 
 
 class TlsClient:
-    """Shakes hands with servers, and remembers a session for each. Raises OSError if a file cannot be read."""
+    """Opens TLS connections, and caches one session per server. Raises OSError if a file cannot be read."""
 
     def __init__(self, credentials: Credentials) -> None:
         self._context = _client_context(credentials)
         self._sessions: dict[Address, ssl.SSLSession] = {}
         self._full_handshakes: dict[Address, tuple[trio.Event, float]] = {}
-        """The latest handshake without a session: its end, and until when other connections wait for it."""
+        """The latest full handshake with each server: an event for its end, and the deadline for waiting on it."""
 
     def forget(self, server: Address) -> None:
         """Forget the session with a server that has stopped."""
@@ -220,10 +220,10 @@ class TlsClient:
 
 
 def warm_up(directory: Path) -> None:
-    """Shake hands in memory, with the credentials named `WARM_UP` in the directory of their authority.
+    """Run a handshake in memory, with the credentials named `WARM_UP` in the directory of their authority.
 
     OpenSSL builds 2 MiB of tables on first use. If the zygote does that, all processes share them. They also inherit
-    the key, so it must be worthless.
+    the key, so it comes from a separate authority that no component trusts.
     """
     credentials = Credentials(*(str(directory / file) for file in ("ca.crt", f"{WARM_UP}.crt", f"{WARM_UP}.key")))
     there, back = ssl.MemoryBIO(), ssl.MemoryBIO()

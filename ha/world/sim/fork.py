@@ -45,7 +45,7 @@ async def run_in_fork(function: Callable[[trio.Nursery], Awaitable[T]]) -> T:
     and ChildProcessError if the copy crashed.
     """
     readable, writable = os.pipe()
-    gc.freeze()  # so that the collections of the copy leave the shared memory alone
+    gc.freeze()  # so that garbage collection in the child does not copy the shared pages
     pid = fork()
     if pid == 0:
         try:

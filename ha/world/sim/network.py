@@ -156,7 +156,7 @@ class SimNetwork:
         self.streams: dict[SimStream, None] = {}
         self.listeners: dict[SimListener, None] = {}
         self.tls: Mapping[int, Credentials] = {}
-        """By port, the credentials with which it dials by default."""
+        """The default credentials of `dial`, by server port."""
 
     async def dial(self, address: Address, *, tls: Credentials | None = None) -> SimStream:
         """Connect. This takes one round trip, once neither direction is cut."""

@@ -1,8 +1,10 @@
 """Authenticates and authorizes requests.
 
-Decisions read only the watch cache, so they need no quorum of etcd. Before the server rejects a known user, it lets
-the cache catch up with the store, if that serves, and decides again. So a new binding or token works on every server
-at once. A revocation takes effect when it reaches the cache of a server, as upstream. Open watches continue.
+Decisions read only the watch cache, so they need no etcd quorum. The cache may be stale. So before the server rejects
+an authenticated user, it waits for the cache to catch up, and decides again. It skips the wait while the store is down.
+A new binding or token therefore works on every server at once.
+
+A revocation takes effect when it reaches the cache of a server, as upstream. Open watches continue.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ from ha.kube.selectors import SelectorError, parse_fields
 
 _ADMINISTRATOR = User("kubernetes-admin", (ADMINISTRATORS, AUTHENTICATED))
 _VERBS = {"POST": "create", "PUT": "update", "HEAD": "get", "CONNECT": "create"}
-"""A command in a Pod needs ``create`` also over WebSocket, whose method is GET."""
+"""RBAC verbs, by the verb in the metrics. ``exec`` needs ``create`` even over WebSocket, which uses GET."""
 _EXTRA = "impersonate-extra-"
 
 
@@ -54,7 +56,7 @@ class AccessControl:
     async def catch_up(self) -> None:
         """Let the cache reach the state of the store, if possible. Raises ApiError (429) while the cache is empty."""
         if self._health.store_serves:
-            with suppress(ApiError):  # the cache decides alone
+            with suppress(ApiError):  # decide from the stale cache
                 await self._reader.catch_up()
         if not self._cache.synced:
             raise initializing()

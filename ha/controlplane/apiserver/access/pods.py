@@ -16,7 +16,7 @@ def account_of(pod: Object) -> str:
 
 
 def add_credentials(pod: Object, account: Object | None) -> None:
-    """Complete a new Pod. Raises ApiError (403) if its ServiceAccount does not exist.
+    """Set a new Pod's ServiceAccount and mount its token. Raises ApiError (403) if the account does not exist.
 
     Unlike upstream, ``default`` may be missing. The controller-manager creates it soon, and the kubelet waits for it.
     """
@@ -31,7 +31,7 @@ def add_credentials(pod: Object, account: Object | None) -> None:
 
 
 def keep_credentials(new: Object, old: Object) -> None:
-    """Add to an update what `add_credentials` has added, so that a Pod can be replaced by its original manifest."""
+    """Keep the fields from `add_credentials` in an update, so that a Pod can be replaced by its original manifest."""
     for field in ("serviceAccountName", "serviceAccount"):
         if field in old["spec"]:
             new["spec"].setdefault(field, old["spec"][field])

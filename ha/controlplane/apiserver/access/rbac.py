@@ -1,6 +1,6 @@
 """Role-based access control: the rules of a user, and the check that users grant only what they hold.
 
-The bindings in the watch cache are indexed by subject, again at the first request after a change. While the cache has
+Bindings are indexed by subject. The first request after a change rebuilds the index. While the watch cache has
 no ClusterRoleBinding, the standard ones apply. So components are not rejected while a server or the cluster starts.
 """
 

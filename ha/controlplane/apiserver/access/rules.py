@@ -84,7 +84,7 @@ def _includes(values: Sequence[str], value: str) -> bool:
 
 
 def expand(rule: Object) -> Iterator[Attributes]:
-    """Yield each single permission of a rule. A wildcard stays one, so only another wildcard allows it."""
+    """Yield each single permission of a rule. Wildcards are not expanded, so only a wildcard covers them."""
     verbs, names = rule.get("verbs", ()), rule.get("resourceNames") or [""]
     for group, resource, name, verb in product(rule.get("apiGroups", ()), rule.get("resources", ()), names, verbs):
         yield Attributes(verb, group, resource, name=name)

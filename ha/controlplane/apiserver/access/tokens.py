@@ -3,8 +3,8 @@
 A token is valid until it expires, or until its ServiceAccount or the object that it is bound to is gone. Every server
 checks that in its watch cache. The servers share the key through the store, where no request to the API can read it.
 
-The signature is an HMAC. Rejected: upstream's RSA, which takes a millisecond per token. So only a TokenReview can
-verify a token for other programs.
+The signature is an HMAC, so there is no public key: other programs need a TokenReview to verify a token.
+Rejected: upstream's RSA, which takes a millisecond per token.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _DELETION_GRACE_S = 60
 
 
 class InvalidTokenError(Exception):
-    """A token proves no identity."""
+    """A token is forged, expired, revoked, or meant for another audience."""
 
 
 class RevokedTokenError(InvalidTokenError):
@@ -45,7 +45,7 @@ class Tokens:
     def __init__(self, cache: WatchCache, reader: Reader, wall_clock: Callable[[], float]) -> None:
         self._cache, self._reader, self._wall_clock = cache, reader, wall_clock
         self.key = b""
-        """Empty until the server has read it."""
+        """The signing key. Empty until the server has read it from the store."""
 
     async def issue(self, user: User, namespace: str, name: str, spec: Object) -> Object:
         """Return a TokenRequest with a token for a ServiceAccount. `user` requests it. Raises ApiError."""
