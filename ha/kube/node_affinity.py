@@ -1,4 +1,4 @@
-"""Which nodes a Pod may run on by their names and labels: ``nodeSelector`` and the required ``nodeAffinity``.
+"""Which nodes a Pod may run on by their names and labels: ``nodeSelector`` and ``nodeAffinity``.
 
 Upstream: k8s.io/component-helpers/scheduling/corev1/nodeaffinity.
 """
@@ -10,14 +10,28 @@ from collections.abc import Mapping
 from ha.kube.kinds import Object
 from ha.kube.selectors import SelectorError, from_node_selector_requirements
 
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+
+
+def affinity_terms(pod_spec: Object, field: str, strength: str) -> list[Object]:
+    """Return the `REQUIRED` or `PREFERRED` terms of a field such as ``podAffinity``."""
+    return ((pod_spec.get("affinity") or {}).get(field) or {}).get(strength) or []
+
+
+def node_weight(pod_spec: Object, name: str, labels: Mapping[str, str]) -> int:
+    """Return the total weight of the preferences that a node satisfies."""
+    terms = affinity_terms(pod_spec, "nodeAffinity", PREFERRED)
+    return sum(term.get("weight", 0) for term in terms if _matches(term.get("preference") or {}, name, labels))
+
 
 def accepts_node(pod_spec: Object, name: str, labels: Mapping[str, str]) -> bool:
     """Report whether a Pod accepts a node. Preferences do not count."""
     wanted: Mapping[str, str] = pod_spec.get("nodeSelector") or {}
-    if any(labels.get(key) != value for key, value in wanted.items()):
+    if not wanted.items() <= labels.items():
         return False
     affinity = (pod_spec.get("affinity") or {}).get("nodeAffinity") or {}
-    return matches_node(affinity.get("requiredDuringSchedulingIgnoredDuringExecution"), name, labels)
+    return matches_node(affinity.get(REQUIRED), name, labels)
 
 
 def matches_node(selector: Object | None, name: str, labels: Mapping[str, str]) -> bool:
@@ -39,7 +53,7 @@ def require_node(pod_spec: Object, name: str) -> Object:
     """Return the spec with an affinity that only one node satisfies."""
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [name]}]}
     affinity = pod_spec.get("affinity") or {}
-    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    required = {REQUIRED: {"nodeSelectorTerms": [term]}}
     return {**pod_spec, "affinity": {**affinity, "nodeAffinity": {**(affinity.get("nodeAffinity") or {}), **required}}}
 
 
@@ -49,6 +63,6 @@ def required_node(pod: Object) -> str:
     if spec.get("nodeName"):
         return str(spec["nodeName"])
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
-    required = affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}
+    required = affinity.get(REQUIRED) or {}
     fields = [field for term in required.get("nodeSelectorTerms") or () for field in term.get("matchFields") or ()]
     return next((field["values"][0] for field in fields if field.get("values")), "")

@@ -12,13 +12,16 @@ CPU is in millicores and memory in bytes. Requests round up and allocatable amou
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from math import ceil
 
 from ha.kube.conditions import condition_status
 from ha.kube.kinds import Object
-from ha.kube.meta import controller_of
+from ha.kube.meta import controller_of, labels_of
+from ha.kube.node_affinity import REQUIRED, affinity_terms
 from ha.kube.quantity import parse_quantity
 from ha.kube.taints import NOT_READY, UNREACHABLE, UNSCHEDULABLE
 
@@ -47,6 +50,9 @@ class PodInfo:
     namespace: str
     name: str
     owner: str
+    labels: Mapping[str, str]
+    extended: Counter[str]
+    """Requests for resources such as ``nvidia.com/gpu``."""
     requests: Resources
     """Decide whether the Pod fits."""
     nonzero_requests: Resources
@@ -61,9 +67,11 @@ class PodInfo:
     def of(cls, pod: Object) -> PodInfo:
         meta, spec = pod["metadata"], pod.get("spec") or {}
         requests = nonzero_requests = Resources()
+        extended = Counter[str]()
         for container in spec.get("containers") or []:
             requested = (container.get("resources") or {}).get("requests") or {}
             cpu_m, memory_bytes = ceil(_quantity(requested, "cpu") * 1000), ceil(_quantity(requested, "memory"))
+            extended += _extended(requested)
             requests += Resources(cpu_m, memory_bytes)
             nonzero_requests += Resources(cpu_m or _DEFAULT_CPU_M, memory_bytes or _DEFAULT_MEMORY_BYTES)
         return cls(
@@ -71,6 +79,8 @@ class PodInfo:
             namespace=meta.get("namespace", ""),
             name=meta["name"],
             owner=(controller_of(pod) or {}).get("uid", ""),
+            labels=labels_of(pod),
+            extended=extended,
             requests=requests,
             nonzero_requests=nonzero_requests,
             tolerations=tuple(spec.get("tolerations") or ()),
@@ -92,6 +102,9 @@ class NodeInfo:
     exists: bool = False
     """False for a name that Pods are bound to and that has no Node object."""
     pods: dict[str, PodInfo] = field(default_factory=dict)
+    anti_affine: dict[str, PodInfo] = field(default_factory=dict)
+    """The Pods that keep others away."""
+    extended: Counter[str] = field(default_factory=Counter)
     nominated: dict[str, PodInfo] = field(default_factory=dict)
     requested: Resources = Resources()
     nonzero_requested: Resources = Resources()
@@ -103,28 +116,32 @@ class NodeInfo:
             return
         allocatable = (node.get("status") or {}).get("allocatable") or {}
         self.allocatable = Resources(int(_quantity(allocatable, "cpu") * 1000), int(_quantity(allocatable, "memory")))
+        self.extended = _extended(allocatable)
         self.max_pods = int(_quantity(allocatable, "pods"))
         self.labels = node["metadata"].get("labels") or {}
         self.taints = tuple(_taints(node))
 
     def properties(self) -> tuple[object, ...]:
         """Return everything but Pods that decides whether a Pod fits. Heartbeats do not change it."""
-        return self.exists, self.allocatable, self.max_pods, self.labels, self.taints
+        return self.exists, self.allocatable, self.extended, self.max_pods, self.labels, self.taints
 
     def add_pod(self, pod: PodInfo) -> None:
         assert pod.uid not in self.pods, "a Pod is added once"
         self.pods[pod.uid] = pod
+        if affinity_terms(pod.spec, "podAntiAffinity", REQUIRED):
+            self.anti_affine[pod.uid] = pod
         self.requested += pod.requests
         self.nonzero_requested += pod.nonzero_requests
 
     def remove_pod(self, uid: str) -> None:
         pod = self.pods.pop(uid)
+        self.anti_affine.pop(uid, None)
         self.requested -= pod.requests
         self.nonzero_requested -= pod.nonzero_requests
 
     def copy(self) -> NodeInfo:
         """Return a copy to which Pods can be added."""
-        return replace(self, pods=dict(self.pods))
+        return replace(self, pods=dict(self.pods), anti_affine=dict(self.anti_affine))
 
     def with_nominated(self, pod: PodInfo) -> NodeInfo:
         """Return the node with its nominated Pods of equal or higher priority."""
@@ -176,7 +193,7 @@ class Cache:
         was_nominated = nominated != self._nominations.get(uid) and self._end_nomination(uid)
         if nominated and uid not in self._nominations:
             self.nominate(PodInfo.of(new), nominated)
-        if node and self._node_of.get(uid) != node:
+        if node and (self._node_of.get(uid) != node or self._nodes[node].pods[uid].labels != labels_of(new)):
             self._remove(uid)
             self._add(PodInfo.of(new), node)
         if node:
@@ -235,6 +252,10 @@ def is_terminal(pod: Object) -> bool:
 def _quantity(resources: Object, name: str) -> Fraction:
     """Return an amount, or 0 if it is missing."""
     return parse_quantity(resources.get(name, 0))
+
+
+def _extended(resources: Object) -> Counter[str]:
+    return Counter({name: int(_quantity(resources, name)) for name in resources if "/" in name})
 
 
 def _taints(node: Object) -> list[Object]:

@@ -1,7 +1,9 @@
 """Chooses a node for a Pod: filters exclude nodes, scores rank the remaining ones. Pure.
 
-The reasons of filters have upstream's wording, because people search for it. Affinity between Pods is not
-supported.
+The reasons of filters have upstream's wording, because people search for it.
+
+In a large cluster the search starts at a random node and ends after `_SCORED_MAX` feasible ones. Upstream limits it too
+(``percentageOfNodesToScore``).
 """
 
 from __future__ import annotations
@@ -9,13 +11,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from fractions import Fraction
-from itertools import chain
+from operator import attrgetter
 from typing import TypeAlias
 
 from ha.controlplane.scheduler.cache import NodeInfo, PodInfo
+from ha.controlplane.scheduler.topology import Topology
 from ha.controlplane.scheduler.volumes import NO_VOLUMES, PodVolumes
-from ha.kube.node_affinity import accepts_node
+from ha.kube.node_affinity import accepts_node, node_weight
 from ha.kube.taints import UNSCHEDULABLE, find_untolerated_taint, tolerates
 from ha.world import Random
 
@@ -27,6 +29,7 @@ class Unschedulable:
     message: str
 
 
+_SCORED_MAX = 50
 NO_NODES = Unschedulable("no nodes available to schedule pods")
 
 
@@ -59,10 +62,17 @@ def _memory(pod: PodInfo, node: NodeInfo) -> str | None:
     return "Insufficient memory" if memory_bytes and node.requested.memory_bytes + memory_bytes > limit else None
 
 
+def _extended_resources(pod: PodInfo, node: NodeInfo) -> str | None:
+    for name, amount in pod.extended.items():
+        if amount + sum(other.extended[name] for other in node.pods.values()) > node.extended[name]:
+            return f"Insufficient {name}"
+    return None
+
+
 _Filter: TypeAlias = Callable[[PodInfo, NodeInfo], str | None]
 """Returns the reason to exclude a node, or None."""
 _FIXED_FILTERS: tuple[_Filter, ...] = (_taint_toleration, _node_selector)
-_ROOM_FILTERS: tuple[_Filter, ...] = (_pod_count, _cpu, _memory)
+_ROOM_FILTERS: tuple[_Filter, ...] = (_pod_count, _cpu, _memory, _extended_resources)
 
 
 def _find_reasons(pod: PodInfo, node: NodeInfo, volumes: PodVolumes) -> list[str]:
@@ -82,45 +92,61 @@ def find_shortages(pod: PodInfo, node: NodeInfo) -> list[str]:
     return [reason for f in _ROOM_FILTERS if (reason := f(pod, node)) is not None]
 
 
-def _least_allocated(pod: PodInfo, node: NodeInfo) -> Fraction:
+def _least_allocated(pod: PodInfo, node: NodeInfo) -> float:
     """100 for an empty node, 0 for a full one. CPU and memory have the same weight."""
-    after = node.nonzero_requested + pod.nonzero_requests
-    cpu = _free_share(after.cpu_m, node.allocatable.cpu_m)
-    memory = _free_share(after.memory_bytes, node.allocatable.memory_bytes)
+    used, added = node.nonzero_requested, pod.nonzero_requests
+    cpu = _free_share(used.cpu_m + added.cpu_m, node.allocatable.cpu_m)
+    memory = _free_share(used.memory_bytes + added.memory_bytes, node.allocatable.memory_bytes)
     return (cpu + memory) * 50
 
 
-def _free_share(used: int, total: int) -> Fraction:
-    return Fraction(max(total - used, 0), total) if total else Fraction(0)
+def _free_share(used: int, total: int) -> float:
+    return max(total - used, 0) / total if total > 0 else 0.0
 
 
-def _tolerated_preferences(pod: PodInfo, node: NodeInfo) -> Fraction:
+def _tolerated_preferences(pod: PodInfo, node: NodeInfo) -> float:
     """100 if the Pod tolerates all PreferNoSchedule taints, less for each that it does not tolerate."""
     taints = [t for t in node.taints if t.get("effect") == "PreferNoSchedule"]
-    return Fraction(100, 1 + sum(not any(tolerates(t, taint) for t in pod.tolerations) for taint in taints))
+    return 100 / (1 + sum(not any(tolerates(t, taint) for t in pod.tolerations) for taint in taints))
 
 
-def _spread(pod: PodInfo, nodes: Iterable[NodeInfo]) -> dict[str, Fraction]:
-    """By node: 100 without Pods of the same owner, 0 for the node with the most of them."""
-    siblings = {n.name: sum(bool(pod.owner) and p.owner == pod.owner for p in n.pods.values()) for n in nodes}
-    most = max(siblings.values())
-    return {name: Fraction(100 * (most - count), most) if most else Fraction(100) for name, count in siblings.items()}
+def _spread(pod: PodInfo, nodes: Iterable[NodeInfo]) -> list[float]:
+    """For each node: 100 without Pods of the same owner, 0 for the node with the most of them."""
+    siblings = [[p.owner for p in n.pods.values()].count(pod.owner) if pod.owner else 0 for n in nodes]
+    most = max(siblings) or 1
+    return [100 * (most - count) / most for count in siblings]
+
+
+def _preferences(pod: PodInfo, nodes: Iterable[NodeInfo], topology: Topology) -> list[float]:
+    """For each node: 100 for the one that the Pod prefers most, 0 for the one that it prefers least."""
+    weights = [node_weight(pod.spec, n.name, n.labels) + topology.weight(n) for n in nodes]
+    least, most = min(weights), max(weights)
+    return [100 * (weight - least) / (most - least or 1) for weight in weights]
 
 
 def place(
     pod: PodInfo, nodes: Iterable[NodeInfo], random: Random, volumes: PodVolumes = NO_VOLUMES
 ) -> str | Unschedulable:
     """Return the name of the node with the highest score. `random` chooses among equals."""
-    candidates = sorted((n for n in nodes if n.exists), key=lambda n: n.name)
+    candidates = sorted([n for n in nodes if n.exists], key=attrgetter("name"))
     if volumes.problem and candidates:
         return Unschedulable(f"0/{len(candidates)} nodes are available: {volumes.problem}.")
-    reasons = {node.name: _find_reasons(pod, node, volumes) for node in candidates}
-    feasible = [n for n in candidates if not reasons[n.name]]
+    topology, feasible, reasons = Topology(pod, candidates), list[NodeInfo](), list[str]()
+    first = random.randrange(len(candidates)) if len(candidates) > _SCORED_MAX else 0
+    for node in candidates[first:] + candidates[:first]:
+        if len(feasible) == _SCORED_MAX:
+            break
+        if found := _find_reasons(pod, node, volumes) or topology.find_conflicts(node):
+            reasons += found
+        else:
+            feasible.append(node)
     if not feasible:
-        return unschedulable(len(candidates), chain.from_iterable(reasons.values()))
-    spread = _spread(pod, feasible)
+        return unschedulable(len(candidates), reasons)
     scores = {
-        n.name: _least_allocated(pod, n) + 2 * spread[n.name] + 3 * _tolerated_preferences(pod, n) for n in feasible
+        n.name: _least_allocated(pod, n) + 2 * spread + 3 * (preference + _tolerated_preferences(pod, n))
+        for n, spread, preference in zip(
+            feasible, _spread(pod, feasible), _preferences(pod, feasible, topology), strict=True
+        )
     }
     best = max(scores.values())
     return random.choice([name for name, score in scores.items() if score == best])

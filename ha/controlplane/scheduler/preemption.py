@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from ha.controlplane.scheduler.cache import NodeInfo, PodInfo
 from ha.controlplane.scheduler.placement import Unschedulable, find_shortages, suits, unschedulable
+from ha.controlplane.scheduler.topology import Topology
 from ha.controlplane.scheduler.volumes import NO_VOLUMES, PodVolumes
 
 
@@ -44,8 +45,9 @@ def find_victims(
     candidates = sorted((node for node in nodes if node.exists), key=lambda node: node.name)
     found: list[Preemption] = []
     reasons: list[str] = []
+    topology = Topology(pod, candidates)
     for node in candidates:
-        helps = suits(pod, node) and not volumes.find_conflicts(node)
+        helps = suits(pod, node) and not volumes.find_conflicts(node) and not topology.find_conflicts(node)
         victims = _select_victims(pod, node, budgets) if helps else ["Preemption is not helpful for scheduling"]
         if isinstance(victims, Preemption):
             found.append(victims)

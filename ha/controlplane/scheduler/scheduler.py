@@ -23,6 +23,7 @@ import trio
 from ha.controlplane.scheduler.cache import Cache, PodInfo, is_terminal
 from ha.controlplane.scheduler.placement import NO_NODES, Unschedulable, place, suits
 from ha.controlplane.scheduler.preemption import Budget, Preemption, find_victims
+from ha.controlplane.scheduler.topology import depends_on_others
 from ha.controlplane.scheduler.volumes import PodVolumes, VolumeBinder
 from ha.http import HttpError
 from ha.kube.client import KubeClient
@@ -111,7 +112,7 @@ class Scheduler:
     def _update_pod(self, old: Object | None, new: Object | None) -> None:
         pod = new if new is not None else old
         assert pod is not None, "a change has an old or a new side"
-        if self._cache.update_pod(old, new):
+        if self._cache.update_pod(old, new) or self._changes_topology(old, pod):
             self._requeue_unschedulable()
         key = object_key(pod)
         if new is None or not _is_pending(new):
@@ -120,6 +121,15 @@ class Scheduler:
             self._waits_for_volumes.discard(key)
         elif self._leading and (old is None or old.get("spec") != new.get("spec")):
             self._queue.add(key)
+
+    def _changes_topology(self, old: Object | None, new: Object) -> bool:
+        """Whether a Pod has new labels, or has arrived on a node while another one waits for such Pods."""
+        if old is not None and labels_of(old) != labels_of(new):
+            return True
+        if not new["spec"].get("nodeName") or (old is not None and old["spec"].get("nodeName")):
+            return False
+        waiting = (self._pods.get(*key) for key in self._unschedulable)
+        return any(pod is not None and depends_on_others(pod["spec"]) for pod in waiting)
 
     def _volumes_changed(self) -> None:
         for key in sorted(self._waits_for_volumes):
