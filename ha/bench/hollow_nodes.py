@@ -31,8 +31,8 @@ from ha.world import (
 )
 from ha.world.real.host import NoProcesses
 
-LABELS = {"hollow": "true"}
-"""The labels of every hollow node."""
+LABELS = {"hollow": "true", "kubernetes.io/os": "hollow"}
+"""The labels of every hollow node. kube-proxy runs only on Linux, so not on these."""
 _IMAGES = {"pause": "hollow"}
 """A Pod with this image starts without Events."""
 _PODS = IPv4Network("10.0.0.0/8")

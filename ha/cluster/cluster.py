@@ -42,6 +42,8 @@ class Cluster:
         self.world = world
         self.plan = plan
         self._off = set(plan.nodes)
+        self._without_proxy = plan.kubernetes_nodes
+        """The nodes on which kube-proxy has not been seen yet."""
 
     async def boot(self, node: str) -> ProcessInfo:
         """Switch a node on. Returns its first process."""
@@ -102,6 +104,7 @@ class Cluster:
 
         Every etcd member must be a voter and have a leader, every API server must pass /readyz, every Node must be
         Ready, and the endpoint must accept a write. Without a control plane, the store must accept a write.
+        kube-proxy must have started once on every Node.
 
         The API servers also work while one member of an external etcd is down, so each member is queried directly.
         Nodes stay Ready for their grace period after the store fails, so only a write shows that it works.
@@ -139,7 +142,7 @@ class Cluster:
             return await self._store_problems(host)
         client = KubeClient(host.net, self.plan.endpoint, user_agent="ha-cluster", timeout_s=1.0)
         try:
-            problems = self._node_problems((await client.list(NODE)).items)
+            problems = self._node_problems((await client.list(NODE)).items) or await self._proxy_problems()
             if not problems:
                 await _write(client)
         except (HttpError, ApiError) as error:
@@ -160,6 +163,12 @@ class Cluster:
             if node is not None and has_taint(node, UNINITIALIZED):
                 problems.append(f"the cloud-controller-manager has not initialized Node {name}")
         return problems
+
+    async def _proxy_problems(self) -> list[str]:
+        for node in list(self._without_proxy):
+            if any(process.name == "kube-proxy" for process in await self.world.processes(node)):
+                self._without_proxy = [other for other in self._without_proxy if other != node]
+        return [f"kube-proxy has not started on {node}" for node in self._without_proxy if node not in self._off]
 
     async def _store_problems(self, host: Host) -> list[str]:
         members = [address for node, address in self.plan.members.items() if node not in self._off]

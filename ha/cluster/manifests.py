@@ -1,6 +1,6 @@
 """The manifests of the static pods, which ``kubeadm init`` writes to /etc/kubernetes/manifests.
 
-kube-proxy is a static pod too. kubeadm uses a DaemonSet, which would need the API and a controller first.
+kube-proxy is a DaemonSet, as with kubeadm. The API servers create it.
 
 The image of a container selects its program, and the variable HA_CONFIG holds the configuration. Only static pods may
 use these images, because the programs run outside of a container: ``ha/etcd-binary`` executes any file that its
@@ -19,6 +19,7 @@ from ha.cluster.ports import API_SERVER, ETCD_PEER, KUBE_PROXY
 from ha.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
 from ha.etcd import member, peer_relay, real_etcd
 from ha.node import proxy
+from ha.node.kubelet.config import Daemon
 from ha.node.kubelet.pods import CONFIG_VARIABLE
 from ha.world import Address
 
@@ -40,12 +41,30 @@ STATIC_POD_IMAGES = _images(
         "etcd-relay": "ha.etcd.peer_relay:serve",
         "kube-apiserver": "ha.controlplane.apiserver:serve",
         "kube-controller-manager": "ha.controlplane.controller_manager:serve",
-        "kube-proxy": "ha.node.proxy:serve",
         "kube-scheduler": "ha.controlplane.scheduler:serve",
     }
 )
 """Image to program, for the cluster's static pods only."""
-IMAGES = {**POD_IMAGES, **STATIC_POD_IMAGES}
+_PROXY_IMAGE = f"ha/kube-proxy:{ha.__version__}"
+IMAGES = {**POD_IMAGES, **STATIC_POD_IMAGES, _PROXY_IMAGE: "ha.node.proxy:serve"}
+_PROXY_LABELS = {"k8s-app": "kube-proxy"}
+_PROXY_DAEMON_SET = {
+    "metadata": {"name": "kube-proxy", "labels": _PROXY_LABELS},
+    "spec": {
+        "selector": {"matchLabels": _PROXY_LABELS},
+        "template": {
+            "metadata": {"labels": _PROXY_LABELS},
+            "spec": {
+                "automountServiceAccountToken": False,
+                "containers": [{"name": "kube-proxy", "image": _PROXY_IMAGE}],
+                "hostNetwork": True,
+                "nodeSelector": {"kubernetes.io/os": "linux"},
+                "priorityClassName": "system-node-critical",
+                "tolerations": [{"operator": "Exists"}],
+            },
+        },
+    },
+}
 
 
 _REQUESTS = {
@@ -72,9 +91,13 @@ def static_pods(plan: Plan, node: str, addresses: Mapping[str, str], cluster_tok
             _pod("kube-scheduler", scheduler.Config(**_candidate(plan, node, "kube-scheduler"))),
             _pod("cloud-controller-manager", _cloud_controller_manager(plan, node, addresses)),
         ]
-    if node in plan.api_servers or node in plan.topology.names("worker"):
-        pods.append(_pod("kube-proxy", _proxy(plan, node), tier="node"))
     return pods
+
+
+def daemons(plan: Plan, node: str) -> dict[str, Daemon]:
+    """What the DaemonSets run on a node, by image."""
+    config = msgspec.json.encode(_proxy(plan, node)).decode()
+    return {_PROXY_IMAGE: Daemon("kube-proxy", IMAGES[_PROXY_IMAGE], config)}
 
 
 def _etcd(plan: Plan, node: str, addresses: Mapping[str, str], cluster_token: str) -> dict[str, Any]:
@@ -121,6 +144,7 @@ def _api_server(plan: Plan, node: str) -> apiserver.Config:
         tls=tls,
         etcd_tls=plan.certificates.of(node, "kube-apiserver-etcd-client"),
         endpoint=str(plan.endpoint),
+        daemon_sets=[_PROXY_DAEMON_SET],
         store_request_timeout_s=plan.topology.timings.store_request_timeout,
         pod_eviction_toleration_s=plan.topology.timings.pod_eviction_toleration,
     )
@@ -173,14 +197,14 @@ def _proxy(plan: Plan, node: str) -> proxy.Config:
     )
 
 
-def _pod(name: str, config: msgspec.Struct, *, tier: str = "control-plane", image: str | None = None) -> dict[str, Any]:
+def _pod(name: str, config: msgspec.Struct, *, image: str | None = None) -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
             "name": name,
             "namespace": "kube-system",
-            "labels": {"component": name, "tier": tier},
+            "labels": {"component": name, "tier": "control-plane"},
         },
         "spec": {
             "hostNetwork": True,

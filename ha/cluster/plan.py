@@ -149,6 +149,7 @@ def _balancer_node(draft: Plan, name: str, address: str) -> NodePlan:
 def _kubelet_node(draft: Plan, name: str, role: Role, addresses: Mapping[str, str], cluster_token: str) -> NodePlan:
     timings = draft.topology.timings
     pods = manifests.static_pods(draft, name, addresses, cluster_token)
+    daemons = {} if role == "etcd" else manifests.daemons(draft, name)
     labels, taints = {}, []
     if role == "control-plane":
         labels[_CONTROL_PLANE] = ""
@@ -164,6 +165,7 @@ def _kubelet_node(draft: Plan, name: str, role: Role, addresses: Mapping[str, st
         static_pods=pods,
         images=manifests.POD_IMAGES,
         static_pod_images=manifests.STATIC_POD_IMAGES,
+        daemons=daemons,
         run_commands=tls is not None or checks_owners,
         labels=labels,
         taints=taints,
@@ -182,5 +184,9 @@ def _kubelet_node(draft: Plan, name: str, role: Role, addresses: Mapping[str, st
         process="kubelet",
         program=KUBELET,
         config=msgspec.json.encode(config),
-        components=[*(pod["spec"]["containers"][0]["name"] for pod in pods), "kubelet"],
+        components=[
+            *(pod["spec"]["containers"][0]["name"] for pod in pods),
+            *(daemon.process for daemon in daemons.values()),
+            "kubelet",
+        ],
     )

@@ -172,6 +172,11 @@ class PodChange(_Event, frozen=True, tag="pod"):
     """``Kind/name`` of its controller, or empty."""
     deleted: bool = False
 
+    @property
+    def is_component(self) -> bool:
+        """Whether the Pod is a part of the cluster itself."""
+        return self.owner.startswith("Node/") or self.owner == "DaemonSet/kube-proxy"
+
 
 class ReadyChange(_Event, frozen=True, tag="readyz"):
     """The status of an API server's ``/readyz`` changed."""

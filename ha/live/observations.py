@@ -218,7 +218,7 @@ class Observations:
         return [
             event
             for event in self._latest.values()
-            if isinstance(event, PodChange) and not event.deleted and not event.owner.startswith("Node/")
+            if isinstance(event, PodChange) and not event.deleted and not event.is_component
         ]
 
 

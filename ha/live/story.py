@@ -138,7 +138,7 @@ def _pod(event: PodChange, before: Event | None) -> Entry | None:
     """Only Pods of users: components have entries of their own."""
     was_ready = isinstance(before, PodChange) and before.ready and not before.deleted
     is_ready = event.ready and not event.deleted
-    if event.owner.startswith("Node/") or was_ready == is_ready:
+    if event.is_component or was_ready == is_ready:
         return None
     text = f"Pod {event.name} {'runs' if is_ready else 'is no longer ready'} on {event.node}"
     return _entry(event, text, good=is_ready)

@@ -281,7 +281,11 @@ def _pods(events: Sequence[Event], span: Span) -> list[Lane]:
     ready: dict[str, dict[str, bool]] = {}
     counts: dict[str, list[tuple[float, int]]] = {}
     for event in events:
-        if isinstance(event, PodChange) and event.owner and not event.owner.startswith(("Node/", SHORT_LIVED)):
+        if (
+            isinstance(event, PodChange)
+            and event.owner
+            and not (event.is_component or event.owner.startswith(SHORT_LIVED))
+        ):
             pods = ready.setdefault(event.owner, {})
             pods[event.uid] = event.ready and not event.deleted
             counts.setdefault(event.owner, []).append((event.at_s, sum(pods.values())))

@@ -53,7 +53,7 @@ from ha.controlplane.apiserver.strategies import make_strategies
 from ha.controlplane.apiserver.watching import Watches
 from ha.etcd.client import EtcdClient
 from ha.kube import schemas
-from ha.kube.kinds import CLUSTER_ROLE
+from ha.kube.kinds import CLUSTER_ROLE, Object
 from ha.world import Address, Credentials, Host, with_tls
 
 __all__ = ["Config", "run", "serve"]
@@ -90,6 +90,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """The range of cluster IPs. Empty: the addresses that all nodes share, or 10.96.0.0/12 if there are none."""
     pod_eviction_toleration_s: float = 300.0
     """How long a Pod stays on a node that is not ready, unless its tolerations say otherwise."""
+    daemon_sets: list[Object] = []
+    """Add-ons that must exist in kube-system."""
 
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -125,7 +127,9 @@ async def run(
     reader = Reader(store, cache, wait_s=min(_CACHE_WAIT_S, config.store_request_timeout_s))
     watches = Watches(cache, reader, bookmark_period_s=config.watch_bookmark_period_s, random=host.random)
     endpoint = Address.parse(config.endpoint) if config.endpoint else Address(host.address, config.port)
-    system_objects = SystemObjects(registry, host, service_cidr=service_cidr, endpoint=endpoint)
+    system_objects = SystemObjects(
+        registry, host, service_cidr=service_cidr, endpoint=endpoint, daemon_sets=config.daemon_sets
+    )
     health = Health(store, cache, period_s=config.store_probe_period_s, window_s=config.store_probe_window_s)
     served = ServedKinds(strategies, cache, address=f"{host.address}:{config.port}")
     definitions = Definitions(registry, cache, served, host.log)

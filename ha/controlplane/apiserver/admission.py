@@ -18,7 +18,8 @@ _MIRROR = "kubernetes.io/config.mirror"
 _INTERNAL = "ha/"
 _TEMPLATES = ("spec.template.spec", "template.spec", "spec.jobTemplate.spec.template.spec")
 """Where objects have the template of a Pod."""
-_PUBLIC = frozenset({"ha/pause", "ha/serve-hostname"})
+_PUBLIC = frozenset({"ha/kube-proxy", "ha/pause", "ha/serve-hostname"})
+"""A kubelet runs kube-proxy only in kube-system, and ignores the configuration in its Pod."""
 
 
 def check_images(obj: Object) -> list[Cause]:

@@ -23,6 +23,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import (
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,
+    DAEMON_SET,
     ENDPOINT_SLICE,
     ENDPOINTS,
     NAMESPACE,
@@ -44,11 +45,14 @@ _CHECK_PERIOD_S = 10.0
 
 
 class SystemObjects:
-    def __init__(self, registry: Registry, host: Host, *, service_cidr: str, endpoint: Address) -> None:
+    def __init__(
+        self, registry: Registry, host: Host, *, service_cidr: str, endpoint: Address, daemon_sets: list[Object]
+    ) -> None:
         self._registry = registry
         self._host = host
         self._ip = str(IPv4Network(service_cidr).network_address + 1)
         self._endpoint = endpoint
+        self._daemon_sets = daemon_sets
 
     async def create(self) -> bytes:
         """Create all objects. Retry until they exist. Return the key that signs tokens."""
@@ -116,7 +120,14 @@ class SystemObjects:
             "provisioner": PROVISIONER,
             "volumeBindingMode": "WaitForFirstConsumer",
         }
-        return [*namespaces, *classes, (SERVICE, "default", service), (STORAGE_CLASS, None, storage_class)]
+        daemon_sets = [(DAEMON_SET, "kube-system", daemon_set) for daemon_set in self._daemon_sets]
+        return [
+            *namespaces,
+            *daemon_sets,
+            *classes,
+            (SERVICE, "default", service),
+            (STORAGE_CLASS, None, storage_class),
+        ]
 
     async def _ensure(self, kind: Kind, namespace: str | None, obj: Object) -> bool:
         """Create an object unless it exists. Return whether it does."""

@@ -9,6 +9,14 @@ import msgspec
 from ha.world import Credentials
 
 
+class Daemon(msgspec.Struct, frozen=True):
+    """A component that a DaemonSet runs. Its configuration stays on the node, so that no Pod can change it."""
+
+    process: str
+    program: str
+    config: str
+
+
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Times are seconds. Defaults are upstream's (KubeletConfiguration v1beta1)."""
 
@@ -22,6 +30,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     static_pod_images: dict[str, str] = {}
     """Image to program, for static pods only. Some of these programs execute any file that their configuration names,
     so pods from the API must not use them."""
+    daemons: dict[str, Daemon] = {}
+    """By image, for pods in the namespace kube-system only."""
     run_commands: bool = True
     """Whether containers may run commands of this machine. False: other users of the machine can create pods."""
     labels: dict[str, str] = {}

@@ -157,8 +157,11 @@ class Kubelet:
         `static_only`: only those of static pods, whose manifests are known before the API was read. New static pods
         need their names and ports.
         """
-        # Only the process of a static pod has the name of its container.
-        static = {c.sandbox.uid for c in self._runtime.list_containers() if c.process == c.name}
+        # Only the processes of static pods and daemons have the name of their container.
+        daemons = {daemon.process for daemon in self._config.daemons.values()}
+        static = {
+            c.sandbox.uid for c in self._runtime.list_containers() if c.process == c.name and c.name not in daemons
+        }
         for sandbox in self._runtime.list_pod_sandboxes():
             if sandbox.uid not in self._workers and (sandbox.uid in static or not static_only):
                 self._host.log("stopping an orphaned pod", pod=sandbox.name, uid=sandbox.uid)

@@ -7,7 +7,7 @@ from hashlib import blake2b
 import orjson
 
 from ha.kube.kinds import Object
-from ha.node.kubelet.config import Config
+from ha.node.kubelet.config import Config, Daemon
 from ha.node.runtime import PodSandbox
 
 CONFIG_VARIABLE = "HA_CONFIG"
@@ -92,6 +92,11 @@ def static_pod(manifest: Object, node: str) -> Object:
             "tolerations": [*(spec.get("tolerations") or []), {"operator": "Exists", "effect": "NoExecute"}],
         },
     }
+
+
+def daemon_of(pod: Object, container: Object, config: Config) -> Daemon | None:
+    """Return the component of the cluster that a container of a DaemonSet runs, if any."""
+    return config.daemons.get(str(container.get("image"))) if pod["metadata"]["namespace"] == "kube-system" else None
 
 
 def process_of(pod: Object, container: Object, *, is_static: bool) -> str:

@@ -44,6 +44,7 @@ from ha.node.kubelet.pods import (
     ImagePullError,
     component_of,
     containers,
+    daemon_of,
     ephemeral_containers,
     grace_period_s,
     has_commands,
@@ -291,6 +292,8 @@ class PodWorker:
         try:
             process = process_of(self.pod, container, is_static=self.is_static)
             component = component_of(container, self._config, is_static=self.is_static)
+            if daemon := daemon_of(self.pod, container, self._config):
+                process, component = daemon.process, (daemon.program, daemon.config.encode())
             program, config = component or (_CONTAINER, await self._container_config(container))
             initial_results(container)  # fails for malformed probes
             hooks = [parse_handler(hook, container, "") for hook in hooks_of(container)]  # fails for malformed hooks

@@ -31,7 +31,7 @@ def test_top(kubectl: Client, name: str) -> None:
         kubectl("delete", "pod", name, "--grace-period=0", "--force")
     components = _usage(kubectl("top", "pods", "-n", "kube-system", "-l", "tier=control-plane"))
     assert "etcd-control-plane-1" in components
-    assert "kube-proxy-control-plane-1" not in components
+    assert not any(name.startswith("kube-proxy") for name in components)
     assert all(memory > 0 for _, memory in components.values())
 
 

@@ -107,7 +107,8 @@ def test_planned_components_match_the_rules_for_fault_targets(name: str) -> None
 def test_every_kubernetes_node_runs_kube_proxy() -> None:
     plan_ = planned("external-3")
     assert [n for n, node in plan_.nodes.items() if "kube-proxy" in node.components] == plan_.kubernetes_nodes
-    config = static_pod(plan_, "worker-1", "kube-proxy")
+    (daemon,) = kubelet_of(plan_, "worker-1").daemons.values()
+    config = json.loads(daemon.config)
     assert (config["node_name"], config["api_server"]) == ("worker-1", str(plan_.endpoint))
 
 
@@ -213,7 +214,6 @@ def test_static_pods_request_the_resources_of_kubeadm() -> None:
         "kube-controller-manager": {"requests": {"cpu": "200m"}},
         "kube-scheduler": {"requests": {"cpu": "100m"}},
         "cloud-controller-manager": None,
-        "kube-proxy": None,
     }
 
 

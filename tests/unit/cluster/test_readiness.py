@@ -27,7 +27,7 @@ class FakeCluster:
         nodes = list(topology.node_roles)
         self.world = world
         self.plan: Plan = plan(topology, {node: world.address(node) for node in nodes}, cluster_token="t")
-        self.cluster = Cluster(SmallWorld(nodes), self.plan)
+        self.cluster = Cluster(SmallWorld(nodes, {node: ["kube-proxy"] for node in nodes}), self.plan)
         self.leader = 1
         self.unready: set[str] = set()
         self.write_answer = (200, b'{"metadata":{"name":"ha-ready-x"}}')

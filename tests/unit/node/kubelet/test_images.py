@@ -12,8 +12,10 @@ import trio
 import ha
 from ha.cluster.manifests import IMAGES, POD_IMAGES, STATIC_POD_IMAGES
 from ha.kube.kinds import POD, Object
+from ha.node.kubelet.config import Daemon
 from tests.unit.node.kubelet.cluster import Cluster, manifest, pod
 
+PROXY = f"ha/kube-proxy:{ha.__version__}"
 ETCD_BINARY = f"ha/etcd-binary:{ha.__version__}"
 SERVE_HOSTNAME = f"ha/serve-hostname:{ha.__version__}"
 
@@ -33,8 +35,9 @@ async def started(cluster: Cluster) -> list[str]:
 
     for program in IMAGES.values():
         cluster.world.programs[program] = fake(program)  # type: ignore[assignment]
+    daemons = {PROXY: Daemon("kube-proxy", IMAGES[PROXY], "{}")}
     static = [manifest("etcd", ETCD_BINARY)]
-    await cluster.boot("n1", static=static, images=POD_IMAGES, static_pod_images=STATIC_POD_IMAGES)
+    await cluster.boot("n1", static=static, images=POD_IMAGES, static_pod_images=STATIC_POD_IMAGES, daemons=daemons)
     await trio.sleep(1)
     assert programs == ["ha.etcd.real_etcd:serve"], "the static pod may use the image"
     programs.clear()
@@ -142,3 +145,10 @@ async def test_every_pod_may_serve_its_hostname(cluster: Cluster, started: list[
     cluster.api.put(POD, attack(SERVE_HOSTNAME))
     await trio.sleep(1)
     assert started == ["ha.node.serve_hostname:serve"]
+
+
+async def test_a_daemon_runs_in_kube_system_under_its_own_name(cluster: Cluster, started: list[str]) -> None:
+    cluster.api.put(POD, attack(PROXY, namespace="kube-system"))
+    await trio.sleep(5)
+    assert started == [IMAGES[PROXY]]
+    assert cluster.processes("n1") == ["etcd", "kube-proxy"]
