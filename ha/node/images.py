@@ -29,6 +29,7 @@ IMAGES = {
     "alpine": _SHELL,
     "bash": Image(command=("bash",)),
     "busybox": _SHELL,
+    "curl": Image(command=("curl",)),
     "debian": Image(command=("bash",)),
     "nginx": _NGINX,
     "nginx-slim": _NGINX,

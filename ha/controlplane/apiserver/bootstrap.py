@@ -92,6 +92,7 @@ class SystemObjects:
         """Return the objects of the first transaction. They need no defaults."""
         meta, ip = {"name": "kubernetes", "namespace": "default"}, self._endpoint.ip
         ports = [{"name": "https", "port": self._endpoint.port, "protocol": "TCP"}]
+        unmirrored = {**meta, "labels": {"endpointslice.kubernetes.io/skip-mirror": "true"}}
         endpoint_slice = {
             "metadata": {**meta, "labels": {"kubernetes.io/service-name": "kubernetes"}},
             "addressType": "IPv4",
@@ -101,7 +102,7 @@ class SystemObjects:
         return [
             *((CLUSTER_ROLE, None, role) for role in standard_roles.ROLES),
             *((CLUSTER_ROLE_BINDING, None, binding) for binding in standard_roles.BINDINGS),
-            (ENDPOINTS, "default", {"metadata": meta, "subsets": [{"addresses": [{"ip": ip}], "ports": ports}]}),
+            (ENDPOINTS, "default", {"metadata": unmirrored, "subsets": [{"addresses": [{"ip": ip}], "ports": ports}]}),
             (ENDPOINT_SLICE, "default", endpoint_slice),
         ]
 

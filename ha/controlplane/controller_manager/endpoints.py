@@ -3,6 +3,8 @@
 Upstream: pkg/controller/endpoint and pkg/controller/endpointslice. Upstream gives slices random names and moves as few
 endpoints between slices as possible. Here the name of a slice derives from its Service, its ports and its number. So
 all controller-managers write the same objects, and Pods with other ports do not change the existing slices.
+
+The slices of a Service without a selector mirror the Endpoints that a user has written.
 """
 
 from __future__ import annotations
@@ -40,6 +42,8 @@ class _Endpoint:
     serving: bool
     terminating: bool
     ports: _Ports
+    hostname: Object
+    """The field with its name below the Service, or nothing."""
 
     @property
     def address(self) -> str:
@@ -89,11 +93,14 @@ class EndpointsController(Controller):
 
 
 class EndpointSliceController(Controller):
-    kinds = (SERVICE, POD, ENDPOINT_SLICE)
+    kinds = (SERVICE, POD, ENDPOINTS, ENDPOINT_SLICE)
     workers = 2
 
     def keys(self, kind: Kind, old: Object | None, new: Object | None) -> Iterable[Key]:
         objects = [o for o in (old, new) if o is not None]
+        if kind is ENDPOINTS:
+            service = self._informers[SERVICE].get(*object_key(objects[0]))
+            return [] if service is None or service["spec"].get("selector") else [object_key(service)]
         if kind is SERVICE:
             return [object_key(objects[0])]
         if kind is ENDPOINT_SLICE:
@@ -104,9 +111,14 @@ class EndpointSliceController(Controller):
     async def reconcile(self, key: Key) -> None:
         namespace, name = key
         service = self._informers[SERVICE].get(namespace, name)
-        if service is not None and (not service["spec"].get("selector") or is_deleting(service)):
+        if service is None:
+            wanted = {}
+        elif is_deleting(service):
             return
-        wanted = {} if service is None else _slices(service, _endpoints_of(service, self._informers[POD].list()))
+        elif service["spec"].get("selector"):
+            wanted = _slices(service, _endpoints_of(service, self._informers[POD].list()))
+        else:
+            wanted = _mirrored_slices(service, self._informers[ENDPOINTS].get(namespace, name) or {})
         shown = {
             s["metadata"]["name"]: s
             for s in self._informers[ENDPOINT_SLICE].list()
@@ -147,7 +159,10 @@ def _endpoints_of(service: Object, pods: Iterable[Object]) -> list[_Endpoint]:
         if _selects(service, pod) and status.get("podIP") and status.get("phase") not in ("Succeeded", "Failed"):
             serving, terminating = condition_status(pod, "Ready") == "True", is_deleting(pod)
             ready = publishes_unready or (serving and not terminating)
-            endpoints.append(_Endpoint(pod, ready, serving, terminating, _ports(service, pod)))
+            spec = pod["spec"]
+            is_named = spec.get("hostname") and spec.get("subdomain") == service["metadata"]["name"]
+            hostname = {"hostname": spec["hostname"]} if is_named else {}
+            endpoints.append(_Endpoint(pod, ready, serving, terminating, _ports(service, pod), hostname))
     return endpoints
 
 
@@ -187,7 +202,9 @@ def _subsets(endpoints: list[_Endpoint]) -> list[Object]:
         for field, ready in (("addresses", True), ("notReadyAddresses", False)):
             selected = [e for e in members if e.ready == ready]
             if selected:
-                subset[field] = [{"ip": e.address, "nodeName": e.node, "targetRef": e.target} for e in selected]
+                subset[field] = [
+                    {"ip": e.address, **e.hostname, "nodeName": e.node, "targetRef": e.target} for e in selected
+                ]
         subset["ports"] = [
             {**({"name": name} if name else {}), "port": number, "protocol": protocol}
             for name, protocol, number in ports
@@ -206,6 +223,27 @@ def _slices(service: Object, endpoints: list[_Endpoint]) -> dict[str, Object]:
     return slices
 
 
+def _mirrored_slices(service: Object, endpoints: Object) -> dict[str, Object]:
+    """Return one slice for each subset of an Endpoints object, by name."""
+    if endpoints and labels_of(endpoints).get("endpointslice.kubernetes.io/skip-mirror") == "true":
+        return {}
+    slices = {}
+    for number, subset in enumerate(endpoints.get("subsets") or ()):
+        slice_ = _slice(service, number, (), [])
+        slice_["ports"] = [{"name": "", "protocol": "TCP", **port} for port in subset.get("ports") or ()]
+        slice_["endpoints"] = [
+            {
+                "addresses": [address.get("ip", "")],
+                "conditions": {"ready": field == "addresses"},
+                **{name: value for name, value in address.items() if name != "ip"},
+            }
+            for field in ("addresses", "notReadyAddresses")
+            for address in subset.get(field) or ()
+        ]
+        slices[slice_["metadata"]["name"]] = slice_
+    return slices
+
+
 def _slice(service: Object, number: int, ports: _Ports, members: list[_Endpoint]) -> Object:
     meta = service["metadata"]
     suffix = blake2b(f"{meta['uid']}/{ports}/{number}".encode(), digest_size=3).hexdigest()
@@ -220,6 +258,7 @@ def _slice(service: Object, number: int, ports: _Ports, members: list[_Endpoint]
         "endpoints": [
             {
                 "addresses": [e.address],
+                **e.hostname,
                 "conditions": {"ready": e.ready, "serving": e.serving, "terminating": e.terminating},
                 "nodeName": e.node,
                 "targetRef": e.target,

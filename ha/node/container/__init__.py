@@ -36,7 +36,11 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Run the command. Raises SystemExit with its exit code."""
-    files = {**FILES, "/etc/hostname": f"{config.host_name}\n".encode()}
+    files = {
+        **FILES,
+        "/etc/hostname": f"{config.host_name}\n".encode(),
+        "/root/.curlrc": f"connect-to localhost::{host.address}:\n".encode(),  # curl ignores /etc/hosts for this name
+    }
     container = host.processes.container(config.host_name, config.mounts, files)
     sessions = SessionServer(container, config.environment, config.directory)
     listener = await host.processes.listen()

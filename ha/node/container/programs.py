@@ -26,7 +26,22 @@ _WELCOME = b"""<!DOCTYPE html>
 </body>
 </html>
 """
-FILES: Mapping[str, bytes] = {f"{_HTML}/index.html": _WELCOME}
+_NSLOOKUP = rb"""#!/bin/sh
+# Looks up a name or an address of the cluster. There is no DNS server: the kubelet keeps /etc/hosts up to date.
+for name; do case $name in -*) ;; *) break ;; esac; done
+[ -n "$name" ] || { echo "usage: nslookup NAME" >&2; exit 2; }
+exec awk -v name="${name%.}" '
+    BEGIN { print "Server:\t\t/etc/hosts\n" }
+    /^#/ { next }
+    { for (i = 1; i <= NF; i++) if ($i == tolower(name) && !seen[$1]++) { print "Name:\t" $2 "\nAddress: " $1; n++ } }
+    END { if (!n) { print "** server can\047t find " name ": NXDOMAIN"; exit 1 } }
+' /etc/hosts
+"""
+FILES: Mapping[str, bytes] = {
+    f"{_HTML}/index.html": _WELCOME,
+    "/etc/host.conf": b"multi on\n",  # a name may have several addresses
+    "/usr/local/bin/nslookup": _NSLOOKUP,
+}
 """Files that every container has."""
 _TEXT = "text/plain; charset=utf-8"
 _TYPES = {
@@ -62,7 +77,7 @@ async def _nginx(context: Context, _arguments: Sequence[str]) -> int:
     async def handle(request: http.Request) -> http.Response:
         response = await _read_page(context.container, request)
         peer = request.peer.partition(":")[0] or "-"
-        write(f'{peer} "{request.method} {request.target}" {response.status}', "stdout", context.host.log)
+        write(f'{peer} "{request.method} {request.target} HTTP/1.1" {response.status}', "stdout", context.host.log)
         return response
 
     await http.serve(await context.host.net.listen(80), handle, log=context.host.log)

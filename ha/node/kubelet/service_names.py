@@ -3,19 +3,23 @@
 There is no DNS server, because only root may use its port. The kubelet keeps the file of each pod up to date while the
 pod runs. The variables are those of the time when the container starts, as upstream.
 
+The names are those of the cluster DNS: a headless Service has the addresses of its ready Pods, and each of them with a
+host name has a name below the Service. An ExternalName works only if it is such a name.
+
 Services whose cluster IP no node can listen on are left out. So a simulation has none.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from posixpath import commonprefix
 
 import trio
 
 from ha.kube.client import KubeClient
 from ha.kube.informer import Informer
-from ha.kube.kinds import SERVICE, Object
-from ha.kube.meta import object_key
+from ha.kube.kinds import ENDPOINT_SLICE, SERVICE, Object
+from ha.kube.meta import labels_of, object_key
 from ha.world import Host, Mount
 
 _PODS = "pods"
@@ -29,6 +33,7 @@ class ServiceNames:
         self._host, self._sync_timeout_s = host, sync_timeout_s
         self._changed = trio.Event()
         self._services = Informer(client, SERVICE, host=host, on_change=self._on_change, watch_s=watch_s)
+        self._slices = Informer(client, ENDPOINT_SLICE, host=host, on_change=self._on_change, watch_s=watch_s)
 
     async def run(self) -> None:
         """Update the files of all pods when a Service changes."""
@@ -36,6 +41,7 @@ class ServiceNames:
             return
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._services.run)
+            nursery.start_soon(self._slices.run)
             while True:
                 await self._changed.wait()
                 self._changed = trio.Event()
@@ -48,11 +54,14 @@ class ServiceNames:
             return []
         with trio.move_on_after(self._sync_timeout_s):
             await self._services.synced.wait()
+            await self._slices.synced.wait()
         aliases = [(alias["ip"], *alias.get("hostnames", [])) for alias in pod["spec"].get("hostAliases") or []]
-        lines = [("127.0.0.1", "localhost"), (pod_ip, host_name), *aliases]
+        subdomain, namespace = pod["spec"].get("subdomain"), pod["metadata"]["namespace"]
+        full_name = [f"{host_name}.{subdomain}.{namespace}.{_DOMAIN}"] if subdomain else []
+        lines = [(pod_ip, *full_name, host_name), (pod_ip, "localhost"), ("127.0.0.1", "localhost"), *aliases]
         head = "".join("\t".join(line) + "\n" for line in lines)
         path = f"{_PODS}/{pod['metadata']['uid']}/hosts"
-        self._write(path, head, pod["metadata"]["namespace"])
+        self._write(path, head, namespace)
         return [Mount(self._host.process, path, "/etc/hosts", read_only=True)]
 
     def environment(self, pod: Object) -> dict[str, str]:
@@ -83,25 +92,44 @@ class ServiceNames:
 
     def _write(self, path: str, head: str, namespace: str) -> None:
         """Write a file in place, because the containers have mounted it."""
-        text = f"{head}{_MARKER}{namespace}\n{host_lines(self._services.objects.values(), namespace)}"
+        lines = host_lines(self._services.list(), self._slices.list(), namespace)
+        data = f"{head}{_MARKER}{namespace}\n{lines}".encode()
         file = self._host.disk.open(path)
         try:
-            file.truncate(0)
-            file.append(text.encode())
+            kept = len(commonprefix([file.read(), data]))  # a container may be reading it
+            file.truncate(kept)
+            file.append(data[kept:])
             file.flush()
         finally:
             file.close()
 
 
-def host_lines(services: Iterable[Object], namespace: str) -> str:
-    """Return the lines of a hosts file for all Services with a cluster IP. `namespace`: where short names lead."""
+def host_lines(services: list[Object], slices: list[Object], namespace: str) -> str:
+    """Return the lines of a hosts file for all Services. `namespace`: where short names lead."""
     lines = []
+    for (home, name), ips in _addresses(services, slices).items():
+        names = [f"{name}.{home}.{_DOMAIN}", f"{name}.{home}.svc", f"{name}.{home}"]
+        lines += ["\t".join([ip, *names, *([name] if home == namespace else [])]) + "\n" for ip in ips]
+    return "".join(lines)
+
+
+def _addresses(services: list[Object], slices: list[Object]) -> dict[tuple[str, str], list[str]]:
+    """Return the addresses by namespace and short name. Those that change least come first."""
+    by_age = sorted(services, key=lambda service: service["metadata"].get("creationTimestamp", ""))
+    found = {object_key(service): [ip] for service in by_age if (ip := _cluster_ip(service))}
+    headless = {object_key(service) for service in services if service["spec"].get("clusterIP") == "None"}
+    for slice_ in slices:
+        home, name = object_key(slice_)[0], labels_of(slice_).get("kubernetes.io/service-name", "")
+        for endpoint in slice_.get("endpoints") or ():
+            if (home, name) in headless and (endpoint.get("conditions") or {}).get("ready", True):
+                own = [f"{endpoint['hostname']}.{name}"] if endpoint.get("hostname") else []
+                for short in (*own, name):
+                    found.setdefault((home, short), []).extend(endpoint.get("addresses") or ())
+    by_full_name = {f"{name}.{home}.{_DOMAIN}": ips for (home, name), ips in found.items()}
     for service in services:
-        (home, name), ip = object_key(service), _cluster_ip(service)
-        if ip:
-            names = [f"{name}.{home}.{_DOMAIN}", f"{name}.{home}.svc", f"{name}.{home}"]
-            lines.append("\t".join([ip, *names, *([name] if home == namespace else [])]) + "\n")
-    return "".join(sorted(lines))
+        if ips := by_full_name.get(service["spec"].get("externalName", "").rstrip(".")):
+            found.setdefault(object_key(service), ips)
+    return found
 
 
 def service_variables(services: Iterable[Object]) -> dict[str, str]:

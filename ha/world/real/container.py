@@ -191,6 +191,7 @@ class RealContainer:
             file = self._place(path)
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_bytes(data)
+            file.chmod(0o755 if data.startswith(b"#!") else 0o644)
         for source, mount in self._mounts:
             target = self._place(mount.path)
             if source.is_file():

@@ -1,8 +1,9 @@
 """What a kubelet may do: read what its Pods refer to, and write only its own Node, Lease and Pods.
 
 Upstream: the Node authorizer, which sees requests, and the NodeRestriction admission plugin, which sees objects. Our
-kubelets may do two more things. They set the role label of their Node, which is kubeadm's task. And they watch
-PersistentVolumes and set one finalizer, which is the task of a storage driver.
+kubelets may do three more things. They set the role label of their Node, which is kubeadm's task. And they watch
+PersistentVolumes and set one finalizer, which is the task of a storage driver. They also watch EndpointSlices, which
+is the task of the cluster DNS.
 """
 
 from __future__ import annotations

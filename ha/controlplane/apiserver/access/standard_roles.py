@@ -56,7 +56,7 @@ _PUBLIC_PATHS = "/healthz /livez /readyz /version /version/"
 _RECORD_EVENTS = _allow("create patch update", "events")
 
 KUBELET_RULES = [
-    *_allow(_READ, "services persistentvolumes"),
+    *_allow(_READ, "services persistentvolumes", _SLICES),
     *_allow("create patch update", "nodes"),
     *_allow("create delete", "pods"),
     *_allow(_UPDATE, "nodes/status pods/status persistentvolumes"),
