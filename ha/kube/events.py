@@ -42,8 +42,9 @@ class EventRecorder:
         message: str,
         *,
         type: Literal["Normal", "Warning"] = "Normal",  # noqa: A002  (the API's own word)
+        field_path: str = "",
     ) -> None:
-        """Queue an event about an object. Never blocks."""
+        """Queue an event about an object. Never blocks. `field_path`: the part of it, such as a container."""
         meta = obj["metadata"]
         now = timestamp(self._host.wall_clock())
         namespace = meta.get("namespace") or "default"
@@ -58,6 +59,7 @@ class EventRecorder:
                 "namespace": meta.get("namespace", ""),
                 "uid": meta.get("uid", ""),
                 "resourceVersion": meta.get("resourceVersion", ""),
+                **({"fieldPath": field_path} if field_path else {}),
             },
             "reason": reason,
             "message": message,

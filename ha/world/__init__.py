@@ -174,6 +174,10 @@ class Disk(Protocol):
         """Replace a whole file, atomically and durably. A crash leaves either the old or the new content."""
         ...
 
+    def set_mode(self, path: str, mode: int) -> None:
+        """Set the permissions that the commands of a container see. Raises OSError."""
+        ...
+
     async def prepare(self, path: str, make: Callable[[], Iterable[bytes]]) -> File:
         """Write a new version of a file in the background, durably, under a hidden name.
 

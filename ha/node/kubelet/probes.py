@@ -28,6 +28,7 @@ class ProbeResults:
 
 @dataclass(frozen=True, slots=True)
 class _Probe:
+    kind: str
     handler: Handler
     process: str
     initial_delay_s: float
@@ -47,11 +48,17 @@ def initial_results(container: Object) -> ProbeResults:
 
 
 async def run_probes(
-    host: Host, address: str, process: str, container: Object, results: ProbeResults, on_change: Callable[[], None]
+    host: Host,
+    address: str,
+    process: str,
+    container: Object,
+    results: ProbeResults,
+    on_change: Callable[[], None],
+    on_failure: Callable[[str], None],
 ) -> None:
     """Probe a container until cancelled. Updates `results` and calls `on_change`.
 
-    `address` is that of its pod. `process` is its process on this node.
+    `address` is that of its pod. `process` is its process on this node. `on_failure` gets the message of each failure.
     """
     startup = _parse(container, "startupProbe", address, process)
     readiness = _parse(container, "readinessProbe", address, process)
@@ -71,19 +78,20 @@ async def run_probes(
         on_change()
 
     if startup is not None:
-        await _run_probe(host, startup, set_started, result=None, once=True)
+        await _run_probe(host, startup, on_failure, set_started, result=None, once=True)
         if not results.live:
             return
     async with trio.open_nursery() as nursery:
         if readiness is not None:
-            nursery.start_soon(_run_probe, host, readiness, set_ready, False)
+            nursery.start_soon(_run_probe, host, readiness, on_failure, set_ready, False)
         if liveness is not None:
-            nursery.start_soon(_run_probe, host, liveness, set_live, True)
+            nursery.start_soon(_run_probe, host, liveness, on_failure, set_live, True)
 
 
 async def _run_probe(
     host: Host,
     probe: _Probe,
+    on_failure: Callable[[str], None],
     report: Callable[[bool], None],
     result: bool | None,  # noqa: FBT001  (the initial result)
     once: bool = False,  # noqa: FBT001, FBT002  (passed by position to start_soon)
@@ -92,7 +100,7 @@ async def _run_probe(
     await trio.sleep(probe.initial_delay_s)
     last, streak = None, 0
     while True:
-        success = await _attempt(host, probe)
+        success = await _attempt(host, probe, on_failure)
         streak = streak + 1 if success == last else 1
         last = success
         threshold = probe.success_threshold if success else probe.failure_threshold
@@ -104,11 +112,12 @@ async def _run_probe(
         await trio.sleep(probe.period_s)
 
 
-async def _attempt(host: Host, probe: _Probe) -> bool:
+async def _attempt(host: Host, probe: _Probe, on_failure: Callable[[str], None]) -> bool:
     """Probe a container once."""
     try:
         await probe.handler.run(host, probe.process, probe.timeout_s)
-    except HandlerError:
+    except HandlerError as error:
+        on_failure(f"{probe.kind} probe failed: {error}")
         return False
     return True
 
@@ -120,6 +129,7 @@ def _parse(container: Object, name: str, address: str = "", process: str = "") -
     if handler is None:
         return None
     return _Probe(
+        kind=name.removesuffix("Probe").title(),
         handler=handler,
         process=process,
         initial_delay_s=_duration_s(probe.get("initialDelaySeconds") or 0),

@@ -17,6 +17,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE, Object
 from ha.kube.meta import timestamp
 from ha.kube.taints import UNINITIALIZED
+from ha.node.images import IMAGES
 from ha.node.kubelet.config import Config
 from ha.world import Host
 
@@ -136,7 +137,10 @@ class NodeRegistration:
             "capacity": resources,
             "conditions": conditions,
             "daemonEndpoints": {"kubeletEndpoint": {"Port": config.port}},
-            "images": [{"names": [image]} for image in sorted({**config.images, **config.static_pod_images})],
+            "images": [
+                {"names": [image]}
+                for image in sorted({*IMAGES, *config.images, *config.static_pod_images, *config.daemons})
+            ],
             "nodeInfo": {
                 "architecture": system.architecture,
                 "bootID": str(system.boot_id),

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from ha.kube.conditions import with_condition
+from ha.kube.conditions import condition_status, with_condition
 from ha.kube.kinds import Object
 from ha.kube.meta import timestamp
 from ha.node.kubelet.pods import containers, ephemeral_containers, init_containers, is_sidecar
@@ -17,7 +17,7 @@ from ha.node.runtime import Container
 
 STATUS_LISTS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 """The fields with the statuses of containers."""
-_OWNED = ("Initialized", "Ready", "ContainersReady", "PodScheduled")
+_OWNED = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +33,8 @@ class ContainerView:
     waiting: tuple[str, str] | None = None
     ready: bool = False
     started: bool = False
+    message: str = ""
+    """The termination message of the last attempt that has ended."""
 
 
 def pod_status(
@@ -64,7 +66,10 @@ def pod_status(
             phase = _phase(pod, [views[c["name"]] for c in listed], stopping=stopping)
     unready = [c["name"] for c in [*sidecars, *listed] if not views[c["name"]].ready]
     conditions = [c for c in before.get("conditions") or [] if c.get("type") in _OWNED]
-    for condition in _conditions(phase, unready, incomplete):
+    if incomplete:
+        waiting = ContainerView(waiting=("PodInitializing", ""))
+        views = {name: waiting if view == ContainerView() else view for name, view in views.items()}
+    for condition in _conditions(pod, phase, unready, incomplete):
         conditions = with_condition(conditions, condition, now)
     return {
         "phase": phase,
@@ -137,7 +142,7 @@ def _never_ran(view: ContainerView) -> bool:
     return view.current is None and view.previous is None
 
 
-def _conditions(phase: str, unready: list[str], incomplete: list[str]) -> list[Object]:
+def _conditions(pod: Object, phase: str, unready: list[str], incomplete: list[str]) -> list[Object]:
     """The pod's conditions. `unready` are containers, `incomplete` are init containers."""
     if phase in ("Succeeded", "Failed"):
         reason: Object = {"reason": "PodCompleted" if phase == "Succeeded" else "PodFailed"}
@@ -154,11 +159,21 @@ def _conditions(phase: str, unready: list[str], incomplete: list[str]) -> list[O
         message = f"containers with incomplete status: [{' '.join(incomplete)}]"
         initialized = {"status": "False", "reason": "ContainersNotInitialized", "message": message}
     return [
+        {"type": "PodReadyToStartContainers", "status": str(phase not in ("Succeeded", "Failed"))},
         {"type": "Initialized", **initialized},
-        {"type": "Ready", **ready},
+        {"type": "Ready", **(ready if reason else _check_gates(pod))},
         {"type": "ContainersReady", **ready},
         {"type": "PodScheduled", "status": "True"},
     ]
+
+
+def _check_gates(pod: Object) -> Object:
+    """Return the condition Ready of a pod whose containers are ready."""
+    for gate in pod["spec"].get("readinessGates") or ():
+        if condition_status(pod, name := gate.get("conditionType", "")) != "True":
+            message = f'the status of pod readiness gate "{name}" is not "True"'
+            return {"status": "False", "reason": "ReadinessGatesNotReady", "message": message}
+    return {"status": "True"}
 
 
 def _init_status(container: Object, view: ContainerView, before: Object) -> Object:
@@ -203,11 +218,14 @@ def _container_status(container: Object, view: ContainerView, before: Object, *,
         reason, message = waiting if waiting is not None else ("ContainerCreating", "")
         status["state"] = {"waiting": {"reason": reason, **({"message": message} if message else {})}}
         if current is not None:
-            status["lastState"] = {"terminated": _terminated(current)}
+            status["lastState"] = {"terminated": _terminated(current, view.message)}
     else:
-        status["state"] = {"terminated": _terminated(current)}
+        status["state"] = {"terminated": _terminated(current, view.message)}
     if "lastState" not in status and view.previous is not None:
-        status["lastState"] = {"terminated": _terminated(view.previous)}
+        status["lastState"] = {
+            "terminated": _terminated(view.previous, view.message if "running" in status["state"] else "")
+        }
+    status.setdefault("lastState", {})
     return status
 
 
@@ -220,7 +238,7 @@ def _exited_unobserved(reported: Object) -> Object:
     return {**reported, "ready": False, "started": False, "state": {"terminated": ended}}
 
 
-def _terminated(container: Container) -> Object:
+def _terminated(container: Container, message: str) -> Object:
     terminated: Object = {
         "exitCode": container.exit_code,
         "reason": "Completed" if container.exit_code == 0 else "Error",
@@ -228,6 +246,8 @@ def _terminated(container: Container) -> Object:
         "finishedAt": timestamp(container.finished_at),
         "containerID": f"ha://{container.id}",
     }
+    if message:
+        terminated["message"] = message
     if container.signal:
         terminated["signal"] = container.signal
     return terminated

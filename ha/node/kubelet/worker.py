@@ -12,6 +12,7 @@ deletion.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 from typing import Literal
 
 import msgspec
@@ -22,7 +23,7 @@ from ha.http import HttpError
 from ha.kube.errors import ApiError
 from ha.kube.events import EventRecorder
 from ha.kube.kinds import POD, Object
-from ha.kube.meta import object_key
+from ha.kube.meta import object_key, parse_time
 from ha.kube.workqueue import Key
 from ha.node.container.programs import is_stand_in
 from ha.node.images import UnknownImageError, command_line
@@ -59,7 +60,7 @@ from ha.node.kubelet.service_names import ServiceNames
 from ha.node.kubelet.status import ContainerView, is_initialized, pod_status, restart_count
 from ha.node.kubelet.status_manager import StatusManager
 from ha.node.runtime import Container, ContainerConfig, ContainerStartError, ProcessRuntime
-from ha.world import Host
+from ha.world import Host, Mount
 
 NO_COMMANDS = (
     "this insecure cluster runs no commands, because other users of this machine can use its real etcd or HAProxy; "
@@ -67,6 +68,12 @@ NO_COMMANDS = (
 )
 _CONTAINER = "ha.node.container:serve"
 _TOKEN_CHECK_S = 30.0
+_EXPIRED = {
+    "phase": "Failed",
+    "reason": "DeadlineExceeded",
+    "message": "Pod was active on the node longer than the specified deadline",
+}
+_MESSAGE_BYTES_MAX = 4096
 _START_RETRY_S = 1.0
 """Minimum delay before a container that failed to start is tried again."""
 
@@ -85,6 +92,10 @@ class _ContainerState:
     probe_scope: trio.CancelScope | None = None
     awaits_hook: bool = False
     """Whether the hook ``postStart`` must run for this attempt."""
+    image: str = ""
+    """The image with which this kubelet has started the last attempt."""
+    message: str = ""
+    """The last termination message."""
 
 
 class PodWorker:
@@ -121,6 +132,7 @@ class PodWorker:
         self._names = names
         self._config = config
         self._confirm_deletion = False
+        self._is_expired = False
         self._states: dict[str, _ContainerState] = {}
         self._changed = trio.Event()
         self._last_status: Object = pod.get("status") or {}
@@ -179,8 +191,8 @@ class PodWorker:
             host_ip=self._host.address,
             pod_ip=self._runtime.pod_sandbox_ip(self.uid),
             wall_s=self._host.wall_clock(),
-            stopping=self.stopping,
-        )
+            stopping=self.stopping or self._is_expired,
+        ) | (_EXPIRED if self._is_expired else {})
         return self._last_status
 
     def _report_status(self) -> None:
@@ -192,9 +204,14 @@ class PodWorker:
 
     async def _sync(self, nursery: trio.Nursery) -> float:
         """Act on every container. Returns the latest time of the next sync."""
-        next_sync_s = float("inf")
         if self._last_status.get("phase") in ("Succeeded", "Failed"):
-            return next_sync_s  # finished, perhaps before this kubelet started
+            return float("inf")  # finished, perhaps before this kubelet started
+        if (left_s := self._active_left_s()) <= 0:
+            await self._stop_containers()
+            self._is_expired = True
+            self._report_status()
+            return float("inf")
+        next_sync_s = trio.current_time() + left_s
         for container in self._due_containers():
             state = self._states.get(container["name"])
             if state is None:
@@ -208,6 +225,13 @@ class PodWorker:
             await self._stop_all(sidecars, trio.current_time() + grace_period_s(self.pod))
         self._report_status()
         return next_sync_s
+
+    def _active_left_s(self) -> float:
+        """Return what remains of ``activeDeadlineSeconds``."""
+        limit_s, started = self.pod["spec"].get("activeDeadlineSeconds"), self._last_status.get("startTime")
+        if limit_s is None:
+            return float("inf")
+        return float(limit_s) - (self._host.wall_clock() - parse_time(started) if started else 0.0)
 
     def _due_containers(self) -> list[Object]:
         """The containers that run now, or that start next."""
@@ -248,7 +272,7 @@ class PodWorker:
     async def _sync_running(
         self, container: Object, state: _ContainerState, current: Container, nursery: trio.Nursery
     ) -> None:
-        """Probe a running container. Stop it when its liveness probe failed."""
+        """Probe a running container. Stop it when its liveness probe failed or its image changed."""
         if state.probed_id != current.id:
             self._stop_probes(state)
             state.probe_results = initial_results(container)
@@ -257,9 +281,11 @@ class PodWorker:
             state.probed_id = current.id
             state.probe_scope = trio.CancelScope()
             nursery.start_soon(self._observe, container, current, state, state.probe_results, state.probe_scope)
-        if state.probe_results is not None and not state.probe_results.live:
-            self._host.log("liveness probe failed, restarting container", container=current.id)
-            self._warn("Unhealthy", f"Liveness probe failed: container {container['name']} will be restarted")
+        is_outdated = state.image not in ("", container.get("image"))
+        if is_outdated or (state.probe_results is not None and not state.probe_results.live):
+            why = "definition changed" if is_outdated else "failed liveness probe"
+            self._host.log("restarting container", container=current.id, reason=why)
+            self._record("Killing", f"Container {current.name} {why}, will be restarted", container=container)
             self._stop_probes(state)
             await self._stop_container(current, trio.current_time() + grace_period_s(self.pod))
             self.wake()
@@ -271,6 +297,7 @@ class PodWorker:
         self._stop_probes(state)
         due_s = state.retry_at_s
         if current is not None:
+            state.message = self._read_message(current.name)
             if not self._should_restart(current):
                 return float("inf")
             if state.backoff.record_exit(current.id, current.finished_s - current.started_s) and state.backoff.delay_s:
@@ -312,11 +339,13 @@ class PodWorker:
         except ContainerStartError as error:
             return self._start_failed(state, "CreateContainerError", str(error))
         state.start_error, state.retry_at_s = None, 0.0
-        state.awaits_hook = hooks[0] is not None
+        state.awaits_hook, state.image = hooks[0] is not None, container["image"]
         if component is None:
-            self._record("Pulled", f'Container image "{container["image"]}" already present on machine')
-            self._record("Created", f"Created container: {container['name']}")
-            self._record("Started", f"Started container {container['name']}")
+            self._record(
+                "Pulled", f'Container image "{container["image"]}" already present on machine', container=container
+            )
+            self._record("Created", f"Created container: {container['name']}", container=container)
+            self._record("Started", f"Started container {container['name']}", container=container)
         for older in self._attempts(container["name"])[:-2]:
             await self._runtime.remove_container(older.id)
         self._host.log("container started", pod=self.pod["metadata"]["name"], container=started.id)
@@ -339,7 +368,7 @@ class PodWorker:
             argv=[expand(word, environment) for word in argv],
             environment=environment,
             directory=container.get("workingDir") or "/",
-            mounts=mounts,
+            mounts=[*mounts, *self._mount_message(container, mounts)],
             stdin=bool(container.get("stdin")),
             terminal=bool(container.get("tty")),
         )
@@ -359,6 +388,26 @@ class PodWorker:
                 self._host.log("token not renewed, retrying", pod=self.pod["metadata"]["name"], error=str(error))
             await trio.sleep(_TOKEN_CHECK_S)
 
+    def _mount_message(self, container: Object, volumes: list[Mount]) -> list[Mount]:
+        """Create the empty file for the termination message, unless a volume covers its path. Raises OSError."""
+        path, source = container.get("terminationMessagePath"), self._message_file(container["name"])
+        if not path or any(path.startswith(f"{volume.path.rstrip('/')}/") for volume in volumes):
+            return []
+        self._host.disk.remove(source)
+        self._host.disk.open(source).close()
+        return [Mount(self._host.process, source, path)]
+
+    def _message_file(self, container: str) -> str:
+        return f"{directory_of(self.uid)}/messages/{container}"
+
+    def _read_message(self, container: str) -> str:
+        try:
+            return self._host.disk.read(self._message_file(container))[-_MESSAGE_BYTES_MAX:].decode(errors="replace")
+        except FileNotFoundError:
+            return ""
+        except OSError as error:
+            return f"cannot read the termination message: {error}"
+
     def _start_failed(self, state: _ContainerState, reason: str, message: str) -> bool:
         if state.start_error != (reason, message):
             self._warn("Failed", f"{reason}: {message}")
@@ -370,13 +419,21 @@ class PodWorker:
     def _warn(self, reason: str, message: str) -> None:
         self._record(reason, message, type="Warning")
 
-    def _record(self, reason: str, message: str, type: Literal["Normal", "Warning"] = "Normal") -> None:  # noqa: A002
+    def _record(
+        self,
+        reason: str,
+        message: str,
+        type: Literal["Normal", "Warning"] = "Normal",  # noqa: A002
+        container: Object | None = None,
+    ) -> None:
         """Record an Event, which ``kubectl describe pod`` prints.
 
         Components start and stop without Events, because an experiment has thousands of them.
         """
         if self._events is not None and not self.is_static:
-            self._events.record(POD, self.pod, reason, message, type=type)
+            fields = (f for f in ("containers", "initContainers") if container in (self.pod["spec"].get(f) or ()))
+            path = f"spec.{next(fields, 'ephemeralContainers')}{{{container['name']}}}" if container else ""
+            self._events.record(POD, self.pod, reason, message, type=type, field_path=path)
 
     async def _observe(
         self,
@@ -398,7 +455,8 @@ class PodWorker:
                 results.started, results.ready = initial.started, initial.ready
                 self.wake()
             address = self._runtime.pod_sandbox_ip(self.uid)
-            await run_probes(self._host, address, current.process, container, results, self.wake)
+            warn = partial(self._record, "Unhealthy", type="Warning", container=container)
+            await run_probes(self._host, address, current.process, container, results, self.wake, warn)
 
     async def _run_hook(self, name: str, container: Object, current: Container, timeout_s: float) -> bool:
         """Run a lifecycle hook, if the container has it. Returns whether it succeeded."""
@@ -456,6 +514,7 @@ class PodWorker:
             waiting=None if running or state is None else self._waiting_reason(state, current, name),
             ready=running and results is not None and results.ready,
             started=running and results is not None and results.started,
+            message=state.message if state is not None else "",
         )
 
     def waiting_reason(self, name: str) -> str:
@@ -469,7 +528,7 @@ class PodWorker:
         """Reason and message of a container that waits for its next start. None: it does not wait."""
         if state.start_error is not None:
             return state.start_error
-        if self.stopping or current is None or not self._should_restart(current):
+        if self.stopping or self._is_expired or current is None or not self._should_restart(current):
             return None
         pod = self.pod["metadata"]["name"]
         return (

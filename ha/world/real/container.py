@@ -36,7 +36,14 @@ _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC, _MS_PRIVATE = 1, 32, 4096, 16384, 1 
 _KEPT_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC
 _OVERLAID = ("bin", "etc", "lib", "lib32", "lib64", "libx32", "opt", "sbin", "usr")
 """The programs of the machine, and their configuration."""
-_SHARED = ("dev", "sys")
+_DEVICES = ("full", "null", "random", "tty", "urandom", "zero")
+_LINKS = {
+    "dev/fd": "/proc/self/fd",
+    "dev/stdin": "fd/0",
+    "dev/stdout": "fd/1",
+    "dev/stderr": "fd/2",
+}
+_DIRECTORIES = ("dev/pts", "dev/shm", "var/lib", "var/log", "var/run", "var/tmp")
 _ADVICE = (
     "this machine does not allow unprivileged user namespaces, which containers need to run commands; "
     "on Ubuntu: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0"
@@ -176,11 +183,23 @@ class RealContainer:
                 target.mkdir(exist_ok=True)
                 if source.name in _OVERLAID:
                     self._overlay(source, target)
-                elif source.name in _SHARED:
+                elif source.name == "sys":
                     _mount(str(source), target, _MS_BIND | _MS_REC)
+        self._add_devices()
         (self._root / "tmp").chmod(0o1777)
         for source, mount in self._mounts:
             _bind(source, self._locate(mount.path), read_only=mount.read_only)
+
+    def _add_devices(self) -> None:
+        """Fill ``/dev``. It is not the directory of the machine, because Pods mount files there."""
+        for directory in _DIRECTORIES:
+            (self._root / directory).mkdir(parents=True, exist_ok=True)
+        for name in _DEVICES:
+            (self._root / "dev" / name).touch()
+        for name in (*_DEVICES, "pts"):
+            _mount(f"/dev/{name}", self._root / "dev" / name, _MS_BIND | _MS_REC)
+        for path, target in _LINKS.items():
+            (self._root / path).symlink_to(target)
 
     def _add_files(self) -> None:
         """Create the files of the image and the mount points, before the overlays exist.

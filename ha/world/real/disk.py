@@ -265,6 +265,9 @@ class RealDisk:
         temporary.replace(full)
         _sync_directory(full.parent)
 
+    def set_mode(self, path: str, mode: int) -> None:
+        self._resolve(path).chmod(mode & 0o777 | 0o400)  # this process must still read it
+
     async def prepare(self, path: str, make: Callable[[], Iterable[bytes]]) -> File:
         """Write in a thread, in parts with pauses in between, since the file may be large."""
         temporary = self._temporary(self._resolve(path))

@@ -220,6 +220,9 @@ class ProcessDisk:
         await self.device.wait_sync(self._generation, data)
         self.device.files[path] = _Inode(data)
 
+    def set_mode(self, path: str, mode: int) -> None:
+        """Do nothing: a simulation runs no commands."""
+
     async def prepare(self, path: str, make: Callable[[], Iterable[bytes]]) -> SimFile:  # noqa: ARG002  (it has no name yet)
         data = b"".join(make())
         await self.device.wait_sync(self._generation, data)

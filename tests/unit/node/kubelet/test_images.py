@@ -112,12 +112,11 @@ async def test_running_pod_cannot_switch_to_an_image_of_the_cluster(cluster: Clu
     shown = cluster.pod("x")
     cluster.api.put(POD, {**shown, "spec": attack()["spec"]})
     await trio.sleep(1)
-    await cluster.world.kill("n1", "default_x_c")
     await trio.sleep(60)
     assert started == []
     status = cluster.container("x")
     assert status["state"]["waiting"]["reason"] == "ErrImagePull"
-    assert status["lastState"]["terminated"]["exitCode"] == 137
+    assert status["lastState"]["terminated"]["exitCode"] == 143
 
 
 async def test_refused_pod_runs_when_its_image_is_corrected(cluster: Cluster, started: list[str]) -> None:

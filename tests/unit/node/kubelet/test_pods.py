@@ -22,6 +22,7 @@ async def test_bound_pod_runs_and_reports_its_status(cluster: Cluster) -> None:
     shown = cluster.pod("web")
     assert (shown["status"]["phase"], shown["status"]["hostIP"]) == ("Running", cluster.world.address("n1"))
     assert conditions(shown) == {
+        "PodReadyToStartContainers": "True",
         "Initialized": "True",
         "Ready": "True",
         "ContainersReady": "True",
