@@ -15,7 +15,17 @@ from ha.controlplane.controller_manager.rollout import Size, conditions, limits,
 from ha.controlplane.manager import Controller, Key
 from ha.kube.errors import ApiError
 from ha.kube.kinds import DEPLOYMENT, POD, REPLICA_SET, Kind, Object
-from ha.kube.meta import annotations_of, controller_of, is_controlled_by, is_deleting, object_key, owner_reference
+from ha.kube.meta import (
+    annotations_of,
+    controller_of,
+    is_controlled_by,
+    is_deleting,
+    labels_of,
+    object_key,
+    owner_reference,
+    uid_of,
+)
+from ha.kube.selectors import selector_of
 
 _HASH = "pod-template-hash"
 _REVISION = "deployment.kubernetes.io/revision"
@@ -38,14 +48,16 @@ class DeploymentController(Controller):
         if kind is DEPLOYMENT:
             return [object_key(obj)]
         owner = controller_of(obj)
-        if owner is None or owner.get("kind") != DEPLOYMENT.kind:
+        if owner is None:
+            return [object_key(d) for d in self._informers[DEPLOYMENT].list() if _may_adopt(d, obj)]
+        if owner.get("kind") != DEPLOYMENT.kind:
             return []
         return [(obj["metadata"]["namespace"], owner["name"])]
 
     async def reconcile(self, key: Key) -> float | None:
         """Do one step of the rollout, then write the status."""
         deployment = self._informers[DEPLOYMENT].get(*key)
-        if deployment is None or is_deleting(deployment):
+        if deployment is None or is_deleting(deployment) or await self._adopt(deployment):
             return None
         owned = self._owned(deployment)
         new = next((r for r in owned if _template(r) == _template(deployment)), None)
@@ -59,6 +71,19 @@ class DeploymentController(Controller):
         elif new is not None or old:
             await self._scale_paused(deployment, new, old)
         return await self._update_status(deployment, new, old)
+
+    async def _adopt(self, deployment: Object) -> bool:
+        """Adopt matching ReplicaSets without a controller. Return whether there are any; their change enqueues it."""
+        orphans = [r for r in self._informers[REPLICA_SET].list() if _may_adopt(deployment, r)]
+        if not orphans:
+            return False
+        namespace, name = object_key(deployment)
+        current = await self._client.get(DEPLOYMENT, name, namespace)  # its own deletion may have orphaned them
+        if uid_of(current) == uid_of(deployment) and not is_deleting(current):
+            for orphan in orphans:
+                references = [*(orphan["metadata"].get("ownerReferences") or ()), owner_reference(current, DEPLOYMENT)]
+                await self._patch_metadata(REPLICA_SET, orphan, {"ownerReferences": references})
+        return True
 
     def _owned(self, deployment: Object) -> list[Object]:
         """Return the ReplicaSets of a Deployment, oldest revision first."""
@@ -127,6 +152,8 @@ class DeploymentController(Controller):
             earlier = [annotations_of(new)[name] for name in (_HISTORY, _REVISION) if annotations_of(new).get(name)]
             annotations = {_REVISION: str(_next_revision(old)), **({_HISTORY: ",".join(earlier)} if earlier else {})}
             new = await self._annotate(REPLICA_SET, new, annotations)
+        if not (inherited := _inherited_annotations(deployment)).items() <= annotations_of(new).items():
+            new = await self._annotate(REPLICA_SET, new, inherited)
         if annotations_of(deployment).get(_REVISION) != str(_revision(new)):
             await self._annotate(DEPLOYMENT, deployment, {_REVISION: str(_revision(new))})
         return new
@@ -214,6 +241,15 @@ class DeploymentController(Controller):
         return check_in_s
 
 
+def _may_adopt(deployment: Object, replica_set: Object) -> bool:
+    return (
+        controller_of(replica_set) is None
+        and not is_deleting(replica_set)
+        and replica_set["metadata"]["namespace"] == deployment["metadata"]["namespace"]
+        and selector_of(deployment).matches(labels_of(replica_set))
+    )
+
+
 def _template(obj: Object) -> Object:
     """Return the Pod template without the hash label, to compare versions."""
     template: Object = obj["spec"].get("template") or {}
@@ -237,5 +273,5 @@ def _next_revision(old: list[Object]) -> int:
 
 
 def _inherited_annotations(deployment: Object) -> dict[str, str]:
-    skipped = ("kubectl.kubernetes.io/last-applied-configuration", _REVISION, _HISTORY)
+    skipped = ("kubectl.kubernetes.io/last-applied-configuration", _REVISION, _HISTORY, _DESIRED, _MAX)
     return {k: v for k, v in annotations_of(deployment).items() if k not in skipped}

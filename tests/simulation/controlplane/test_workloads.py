@@ -214,3 +214,16 @@ async def test_requests_without_a_response_cause_no_extra_pods(cluster: Cluster)
     await cluster.rolled_out(within_s=120)
     await trio.sleep(60)
     assert len(await cluster.pods(active=False)) == 5
+
+
+async def test_a_new_deployment_adopts_orphans_and_passes_its_annotations_on(cluster: Cluster) -> None:
+    await cluster.deploy(2)
+    before = await cluster.nodes_of_pods()
+    await cluster.client.delete(DEPLOYMENT, "web", "default", propagation_policy="Orphan")
+    await trio.sleep(2)
+    await cluster.deploy(2)
+    await cluster.client.patch(DEPLOYMENT, "web", "default", {"metadata": {"annotations": {"cause": "later"}}})
+    await trio.sleep(1)
+    assert await cluster.nodes_of_pods() == before
+    (replica_set,) = await cluster.list(REPLICA_SET, "default")
+    assert replica_set["metadata"]["annotations"]["cause"] == "later"
