@@ -52,6 +52,10 @@ class Cause:
         return cls(field, "FieldValueForbidden", f"Forbidden: {detail}")
 
     @classmethod
+    def not_found(cls, field: str, value: object) -> Cause:
+        return cls(field, "FieldValueNotFound", f"Not found: {_format_go(value)}")
+
+    @classmethod
     def duplicate(cls, field: str, value: object) -> Cause:
         return cls(field, "FieldValueDuplicate", f"Duplicate value: {_format_go(value)}")
 

@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import re
 from fractions import Fraction
+from functools import lru_cache
 from math import ceil
 
-QUANTITY_PATTERN = (
+_PATTERN = re.compile(
     r"^([+-]?(?:[0-9]{1,99}(?:\.[0-9]{0,99})?|\.[0-9]{1,99}))"
     r"(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|n|u|[eE][+-]?[0-9]{1,3})?$"
 )
 """The digits of number and exponent are limited, because the value is an exact number."""
-_PATTERN = re.compile(QUANTITY_PATTERN)
+_LENGTH_MAX = 64
 _SUFFIX = {
     "n": Fraction(1, 10**9),
     "u": Fraction(1, 10**6),
@@ -35,7 +36,7 @@ def parse_quantity(text: object) -> Fraction:
     number, suffix = Fraction(match[1]), match[2]
     if suffix is None:
         return number
-    if suffix[0] in "eE" and len(suffix) > 1:
+    if suffix not in _SUFFIX:
         return number * Fraction(10) ** int(suffix[1:])
     return number * _SUFFIX[suffix]
 
@@ -50,3 +51,17 @@ def format_quantity(value: Fraction, *, is_bytes: bool = False) -> str:
         if number.denominator == 1:
             return f"{number}{suffix}"
     return f"{ceil(value / _SUFFIX['n'])}n"
+
+
+def canonical_quantity(text: str) -> str | None:
+    """Return a quantity as the API stores it: ``0.5`` becomes ``500m``. None: it is no quantity."""
+    return _canonical(text) if len(text) <= _LENGTH_MAX else None
+
+
+@lru_cache(maxsize=1024)
+def _canonical(text: str) -> str | None:
+    match = _PATTERN.fullmatch(text)
+    if match is None:
+        return None
+    has_exponent = match[2] is not None and match[2] not in _SUFFIX
+    return text if has_exponent else format_quantity(parse_quantity(text), is_bytes=text.endswith("i"))

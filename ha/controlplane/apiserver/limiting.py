@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 
+from ha.controlplane.apiserver.strategies.pod import qos_class
 from ha.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD, Kind, Object
 from ha.kube.quantity import parse_quantity
 
@@ -22,6 +23,7 @@ def apply_limits(kind: Kind, obj: Object, limit_ranges: Iterable[Object]) -> lis
         if item["type"] == "Container":
             for container in containers:
                 _complete(container, item)
+            obj["status"]["qosClass"] = qos_class(obj["spec"])
     resources = [container.get("resources") or {} for container in containers]
     running = [container.get("resources") or {} for container in obj["spec"]["containers"]]
     found = [text for item in items for one in resources for text in _check(item, "Container", [one])]

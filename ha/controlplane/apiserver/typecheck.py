@@ -2,7 +2,7 @@
 
 A real server decodes JSON into a Go struct. So a field of the wrong type is an error, null is the same as a missing
 field, and an unknown field is dropped. Components and Go clients rely on it: one object with a malformed quantity or
-time makes ``kubectl describe node`` fail.
+time makes ``kubectl describe node`` fail. A quantity becomes a string in canonical form.
 
 Nearly all objects pass a compiled validator and are used as they are, which takes a few microseconds. Only when it
 rejects an object, `decode` removes nulls and unknown fields, and finds the words for an error. The validator of a kind
@@ -25,7 +25,7 @@ from ha.controlplane.apiserver import structural
 from ha.controlplane.apiserver.validation import prune
 from ha.kube.custom_kinds import CustomKind
 from ha.kube.kinds import Kind, Object
-from ha.kube.quantity import QUANTITY_PATTERN
+from ha.kube.quantity import canonical_quantity
 from ha.kube.schemas import (
     MICRO_TIME,
     OBJECT_META,
@@ -42,7 +42,7 @@ from ha.kube.schemas import (
 _YEAR = "([1-9][0-9]{3}|0[1-9][0-9]{2}|00[1-9][0-9]|000[1-9])"
 _TIME_PATTERN = f"^{_YEAR}-[0-9]{{2}}-[0-9]{{2}}T[0-9]{{2}}:[0-9]{{2}}:[0-5][0-9]%s(Z|[+-][0-9]{{2}}:[0-9]{{2}})$"
 _SCALARS: dict[str, Schema] = {
-    QUANTITY: {"type": ["string", "number"], "pattern": QUANTITY_PATTERN},
+    QUANTITY: {"anyOf": [{"type": "string", "format": "quantity"}]},  # the only anyOf, so its errors are recognizable
     TIME: {"type": "string", "format": "date-time", "pattern": _TIME_PATTERN % r"(\.[0-9]+)?"},
     MICRO_TIME: {"type": "string", "format": "date-time", "pattern": _TIME_PATTERN % r"\.[0-9]{6}"},
 }
@@ -89,15 +89,22 @@ def _decode(definition: str, value: Object) -> tuple[Object, list[str]]:
     obj: Object = prune(value)
     unknown: list[str] = []
     for error in sorted(validator.iter_errors(obj), key=_order):
+        path = error.instance_path
+        if isinstance(error.kind, ValidationErrorKind.AnyOf) and (quantity := canonical_quantity(str(error.instance))):
+            _descend(obj, path[:-1])[path[-1]] = quantity
+            continue
         if not isinstance(error.kind, ValidationErrorKind.AdditionalProperties):
-            raise DecodingError(_explain(definition, error.instance_path, error.instance))
-        parent: Any = obj
-        for step in error.instance_path:
-            parent = parent[step]
+            raise DecodingError(_explain(definition, path, error.instance))
         for name in sorted(error.kind.unexpected):
-            del parent[name]
-            unknown.append(_join([*error.instance_path, name]))
+            del _descend(obj, path)[name]
+            unknown.append(_join([*path, name]))
     return obj, unknown
+
+
+def _descend(value: Any, path: Sequence[str | int]) -> Any:  # noqa: ANN401  (any JSON)
+    for step in path:
+        value = value[step]
+    return value
 
 
 def _order(error: jsonschema_rs.ValidationError) -> tuple[bool, str]:
@@ -121,7 +128,10 @@ def _validator(name: str) -> jsonschema_rs.Draft4Validator:
             found[current] = _SCALARS.get(current) or _strict(definitions()[current], todo)
     schema = {"$ref": REFERENCE + name, "definitions": found}
     return jsonschema_rs.Draft4Validator(
-        schema, formats={"byte": is_base64}, validate_formats=True, pattern_options=RegexOptions()
+        schema,
+        formats={"byte": is_base64, "quantity": lambda text: canonical_quantity(text) == text},
+        validate_formats=True,
+        pattern_options=RegexOptions(),
     )
 
 

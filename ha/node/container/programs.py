@@ -41,6 +41,7 @@ FILES: Mapping[str, bytes] = {
     f"{_HTML}/index.html": _WELCOME,
     "/etc/host.conf": b"multi on\n",  # a name may have several addresses
     "/usr/local/bin/nslookup": _NSLOOKUP,
+    "/usr/local/bin/python": b'#!/bin/sh\nexec python3 "$@"\n',
 }
 """Files that every container has."""
 _TEXT = "text/plain; charset=utf-8"

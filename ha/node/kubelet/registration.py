@@ -16,6 +16,7 @@ from ha.kube.conditions import condition, with_condition
 from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE, Object
 from ha.kube.meta import timestamp
+from ha.kube.quantity import canonical_quantity
 from ha.kube.taints import UNINITIALIZED
 from ha.node.images import IMAGES
 from ha.node.kubelet.config import Config
@@ -127,8 +128,8 @@ class NodeRegistration:
         if config.cloud_provider:  # keep the addresses that the cloud-controller-manager has set
             addresses = (node.get("status") or {}).get("addresses") or addresses
         resources = {
-            "cpu": config.cpu or str(system.cpus),
-            "memory": f"{system.memory_bytes // 1024}Ki",
+            "cpu": canonical_quantity(config.cpu or str(system.cpus)),
+            "memory": canonical_quantity(f"{system.memory_bytes // 1024}Ki"),
             "pods": str(config.max_pods),
         }
         return {

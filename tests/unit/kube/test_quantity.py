@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ha.kube.quantity import format_quantity, parse_quantity
+from ha.kube.quantity import canonical_quantity, format_quantity, parse_quantity
 
 
 @pytest.mark.parametrize(
@@ -50,3 +50,11 @@ def test_invalid_quantity_is_rejected(text: str) -> None:
 )
 def test_quantity_has_a_canonical_form(text: str, is_bytes: Any, formatted: str) -> None:
     assert format_quantity(parse_quantity(text), is_bytes=is_bytes) == formatted
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [("0.5", "500m"), ("1024Mi", "1Gi"), ("1.5Gi", "1536Mi"), ("1Ei", "1Ei"), ("1e3", "1e3"), ("1 core", None)],
+)
+def test_canonical_form(text: str, expected: str | None) -> None:
+    assert canonical_quantity(text) == expected

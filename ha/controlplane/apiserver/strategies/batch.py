@@ -112,6 +112,8 @@ def _default_job(job: Object) -> None:
     uids = {_UID_LABEL: meta["uid"], "controller-uid": meta["uid"]}
     template_meta = spec["template"].setdefault("metadata", {})
     template_meta["labels"] = {**(template_meta.get("labels") or {}), **names, **uids}
+    if not meta.get("labels"):
+        meta["labels"] = dict(template_meta["labels"])
     if not spec.get("selector"):
         spec["selector"] = {"matchLabels": {_UID_LABEL: meta["uid"]}}
 

@@ -14,6 +14,16 @@ from ha.kube.quantity import parse_quantity
 
 _PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
+_PROBE_DEFAULTS = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failureThreshold": 3}
+_DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
+_PROTOCOLS = ("SCTP", "TCP", "UDP")
+_PORT_NAME_MAX = 15
+_GATED = {
+    "type": "PodScheduled",
+    "status": "False",
+    "reason": "SchedulingGated",
+    "message": "Scheduling is blocked due to non-empty scheduling gates",
+}
 _HANDLERS = ("exec", "grpc", "httpGet", "tcpSocket")
 _RESTART_POLICIES = ("Always", "Never", "OnFailure")
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
@@ -48,8 +58,10 @@ def pods(eviction_toleration_s: float) -> Strategy:
         spec.setdefault("enableServiceLinks", True)
 
     def prepare(pod: Object) -> None:
-        pod["status"] = {"phase": "Pending", "qosClass": _qos_class(pod.get("spec") or {})}
+        pod["status"] = {"phase": "Pending", "qosClass": qos_class(pod.get("spec") or {})}
         _tolerate_unready_nodes(pod.setdefault("spec", {}), seconds)
+        if pod["spec"].get("schedulingGates"):
+            pod["status"]["conditions"] = [dict(_GATED)]
 
     def prepare_for_update(new: Object, old: Object) -> None:
         _tolerate_unready_nodes(new["spec"], seconds)
@@ -92,7 +104,7 @@ def _covers(toleration: Object, key: str) -> bool:
     return toleration.get("key", key) in {key, ""} and toleration.get("effect", "") in {"", "NoExecute"}
 
 
-def _qos_class(spec: Object) -> str:
+def qos_class(spec: Object) -> str:
     """Guaranteed: the limits of CPU and memory equal the requests in every container."""
     any_set, guaranteed = False, True
     for container in [*(spec.get("containers") or []), *(spec.get("initContainers") or [])]:
@@ -116,6 +128,9 @@ def _validate_update(new: Object, old: Object) -> list[Cause]:
             return [Cause.forbidden(f"spec.{field}", "pod updates may not add or remove containers")]
         for container, original in zip(now, then, strict=True):
             container["image"] = original["image"]
+    gates = before.get("schedulingGates")
+    if gates and all(gate in gates for gate in masked.get("schedulingGates") or ()):
+        masked["schedulingGates"] = gates
     tolerations = before.get("tolerations") or []
     if all(t in (masked.get("tolerations") or []) for t in tolerations):
         masked["tolerations"] = tolerations
@@ -159,6 +174,13 @@ def default_pod_spec(spec: Object) -> None:
     spec.setdefault("dnsPolicy", "ClusterFirst")
     spec.setdefault("securityContext", {})
     spec.setdefault("schedulerName", "default-scheduler")
+    if account := spec.get("serviceAccountName") or spec.get("serviceAccount"):
+        spec["serviceAccountName"] = spec["serviceAccount"] = account
+    for volume in spec.get("volumes") or []:
+        if volume.keys() == {"name"}:
+            volume["emptyDir"] = {}
+        for source in volume.keys() & {"configMap", "downwardAPI", "projected", "secret"}:
+            volume[source].setdefault("defaultMode", 0o644)
 
 
 def _default_container(container: Object) -> None:
@@ -168,6 +190,13 @@ def _default_container(container: Object) -> None:
     container.setdefault("imagePullPolicy", _pull_policy(container.get("image", "")))
     for port in container.get("ports") or []:
         port.setdefault("protocol", "TCP")
+    for probe in filter(None, map(container.get, _PROBES)):
+        probe |= {field: probe.get(field) or value for field, value in _PROBE_DEFAULTS.items()}
+        if "httpGet" in probe:
+            probe["httpGet"] = {"path": "/", "scheme": "HTTP", **probe["httpGet"]}
+    for variable in container.get("env") or []:
+        if reference := (variable.get("valueFrom") or {}).get("fieldRef"):
+            reference.setdefault("apiVersion", "v1")
 
 
 def _pull_policy(image: str) -> str:
@@ -185,6 +214,7 @@ def check_pod_spec(spec: Object, path: str) -> list[Cause]:
     for field in ("containers", "initContainers"):
         for i, container in enumerate(spec.get(field) or []):
             causes += _check_container(container, f"{path}.{field}[{i}]", names)
+    causes += _check_volumes(spec, path) + _check_dns(spec, path)
     if spec["restartPolicy"] not in _RESTART_POLICIES:
         causes.append(Cause.unsupported(f"{path}.restartPolicy", spec["restartPolicy"], _RESTART_POLICIES))
     if spec["terminationGracePeriodSeconds"] < 0:
@@ -197,6 +227,29 @@ def check_pod_spec(spec: Object, path: str) -> list[Cause]:
         causes += check_name(f"{path}.volumes[{i}].name", volume.get("name", ""), "label")
     for i, toleration in enumerate(spec.get("tolerations") or []):
         causes += _check_toleration(toleration, f"{path}.tolerations[{i}]")
+    return causes
+
+
+def _check_volumes(spec: Object, path: str) -> list[Cause]:
+    causes, names = [], set()
+    for i, volume in enumerate(spec.get("volumes") or []):
+        if (name := volume.get("name", "")) in names:
+            causes.append(Cause.duplicate(f"{path}.volumes[{i}].name", name))
+        names.add(name)
+    return causes + [
+        Cause.not_found(f"{path}.{field}[{i}].volumeMounts[{j}].name", mount.get("name", ""))
+        for field in ("containers", "initContainers")
+        for i, container in enumerate(spec.get(field) or [])
+        for j, mount in enumerate(container.get("volumeMounts") or [])
+        if mount.get("name") not in names
+    ]
+
+
+def _check_dns(spec: Object, path: str) -> list[Cause]:
+    names = [field for field in ("hostname", "subdomain") if spec.get(field)]
+    causes = [cause for field in names for cause in check_name(f"{path}.{field}", spec[field], "label")]
+    if spec["dnsPolicy"] not in ("", *_DNS_POLICIES):
+        causes.append(Cause.unsupported(f"{path}.dnsPolicy", spec["dnsPolicy"], _DNS_POLICIES))
     return causes
 
 
@@ -229,12 +282,22 @@ def _check_container(container: Object, path: str, names: set[str]) -> list[Caus
     for i, variable in enumerate(container.get("env") or []):
         if not variable.get("name"):
             causes.append(Cause.required(f"{path}.env[{i}].name"))
+        if variable.get("value") and "valueFrom" in variable:
+            causes.append(
+                Cause.invalid(f"{path}.env[{i}].valueFrom", "", "may not be specified when `value` is not empty")
+            )
     for i, port in enumerate(container.get("ports") or []):
-        number = port.get("containerPort")
-        if number is None:
-            causes.append(Cause.required(f"{path}.ports[{i}].containerPort"))
-        else:
-            causes += _check_port(f"{path}.ports[{i}].containerPort", number)
+        causes += _check_container_port(port, f"{path}.ports[{i}]")
+    return causes
+
+
+def _check_container_port(port: Object, path: str) -> list[Cause]:
+    number, field = port.get("containerPort"), f"{path}.containerPort"
+    causes = [Cause.required(field)] if number is None else _check_port(field, number)
+    if port["protocol"] not in ("", *_PROTOCOLS):
+        causes.append(Cause.unsupported(f"{path}.protocol", port["protocol"], _PROTOCOLS))
+    if len(port.get("name", "")) > _PORT_NAME_MAX:
+        causes.append(Cause.invalid(f"{path}.name", port["name"], f"must be no more than {_PORT_NAME_MAX} characters"))
     return causes
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from copy import deepcopy
 
 from ha.controlplane.apiserver.strategies.pod import check_pod_spec, default_pod_spec
 from ha.controlplane.apiserver.strategy import Fields, Strategy
@@ -35,6 +36,7 @@ _MUTABLE_OF_STATEFUL_SET = frozenset(
         "updateStrategy",
     }
 )
+_TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 _PERCENT = re.compile(r"[0-9]{1,9}%")
 _NEGATIVE = "must be greater than or equal to 0"
 
@@ -80,6 +82,7 @@ def daemon_sets() -> Strategy:
     return Strategy(
         kind=DAEMON_SET,
         prepare_for_create=_reset_status,
+        prepare_for_update=_count_templates,
         default=_default_daemon_set,
         validate=_validate_daemon_set,
         validate_update=_validate_update,
@@ -148,7 +151,15 @@ def _default_replication_controller(controller: Object) -> None:
             controller["metadata"]["labels"] = dict(labels)
 
 
+def _count_templates(new: Object, old: Object) -> None:
+    text = (old["metadata"].get("annotations") or {}).get(_TEMPLATE_GENERATION, "")
+    count = int(text) if re.fullmatch(r"[0-9]{1,18}", text) else 1
+    has_changed = new["spec"].get("template") != old["spec"].get("template")
+    new["metadata"]["annotations"][_TEMPLATE_GENERATION] = str(count + has_changed)
+
+
 def _default_daemon_set(daemon_set: Object) -> None:
+    daemon_set["metadata"].setdefault("annotations", {}).setdefault(_TEMPLATE_GENERATION, "1")
     spec = daemon_set.setdefault("spec", {})
     _default_template(spec)
     strategy = spec.setdefault("updateStrategy", {})
@@ -218,7 +229,7 @@ def _validate_daemon_set(daemon_set: Object) -> list[Cause]:
 
 def _validate_stateful_set(stateful_set: Object) -> list[Cause]:
     spec = stateful_set["spec"]
-    causes = _validate_replica_set(stateful_set) + _check_update_strategy(spec["updateStrategy"])
+    causes = _validate_replica_set(_with_claims(stateful_set)) + _check_update_strategy(spec["updateStrategy"])
     if (policy := spec["podManagementPolicy"]) not in _MANAGEMENT_POLICIES:
         causes.append(Cause.unsupported("spec.podManagementPolicy", policy, _MANAGEMENT_POLICIES))
     rolling = spec["updateStrategy"].get("rollingUpdate") or {}
@@ -228,6 +239,17 @@ def _validate_stateful_set(stateful_set: Object) -> list[Cause]:
         if not (claim.get("metadata") or {}).get("name"):
             causes.append(Cause.required(f"spec.volumeClaimTemplates[{i}].metadata.name"))
     return causes
+
+
+def _with_claims(stateful_set: Object) -> Object:
+    """Return a copy whose Pod template has a volume for each claim template, as its Pods will."""
+    copied = deepcopy(stateful_set)
+    spec = copied["spec"]
+    if "template" in spec:
+        volumes = spec["template"]["spec"].setdefault("volumes", [])
+        claims = {(claim.get("metadata") or {}).get("name", "") for claim in spec.get("volumeClaimTemplates") or []}
+        volumes += [{"name": name} for name in sorted(claims - {volume.get("name") for volume in volumes}) if name]
+    return copied
 
 
 def _check_update_strategy(strategy: Object) -> list[Cause]:

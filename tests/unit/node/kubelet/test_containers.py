@@ -180,3 +180,34 @@ async def test_node_that_others_can_reach_runs_no_commands(cluster: Cluster) -> 
 
 def test_references_to_variables() -> None:
     assert expand("$(A) $(B) $$(A) $A", {"A": "1"}) == "1 $(B) $(A) $A"
+
+
+async def test_a_pod_fails_at_its_deadline(cluster: Cluster) -> None:
+    await cluster.boot("n1")
+    cluster.add_pod("web", activeDeadlineSeconds=10)
+    await trio.sleep(8)
+    assert cluster.pod("web")["status"]["phase"] == "Running"
+    await trio.sleep(4)
+    status = cluster.pod("web")["status"]
+    assert (status["phase"], status["reason"], cluster.processes("n1")) == ("Failed", "DeadlineExceeded", [])
+
+
+async def test_a_new_image_restarts_the_container(cluster: Cluster) -> None:
+    await cluster.boot("n1")
+    cluster.add_pod("web")
+    await trio.sleep(1)
+    cluster.api.put(POD, {**cluster.pod("web"), "spec": pod("web", "server", nodeName="n1")["spec"]})
+    await trio.sleep(30)
+    assert (cluster.container("web")["restartCount"], len(cluster.starts)) == (1, 1)
+
+
+async def test_a_pod_is_ready_only_when_its_gates_are_open(cluster: Cluster) -> None:
+    await cluster.boot("n1")
+    cluster.add_pod("web", readinessGates=[{"conditionType": "gate"}])
+    await trio.sleep(1)
+    found = cluster.pod("web")
+    assert (conditions(found)["ContainersReady"], conditions(found)["Ready"]) == ("True", "False")
+    opened = [*found["status"]["conditions"], {"type": "gate", "status": "True"}]
+    cluster.api.put(POD, {**found, "status": {**found["status"], "conditions": opened}})
+    await trio.sleep(1)
+    assert conditions(cluster.pod("web"))["Ready"] == "True"

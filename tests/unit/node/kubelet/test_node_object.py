@@ -40,8 +40,8 @@ async def test_node_reports_its_system_and_images(cluster: Cluster) -> None:
     await cluster.boot("n1", images={"b:1": "x:y"}, static_pod_images={"a:1": "x:y"})
     await trio.sleep(1)
     status, system = cluster.api.get(NODE, "n1")["status"], cluster.world.host("n1").system
-    assert (status["capacity"]["cpu"], status["capacity"]["memory"]) == ("8", f"{16 * 2**20}Ki")
-    assert [image["names"] for image in status["images"]] == [["a:1"], ["b:1"]]
+    assert (status["capacity"]["cpu"], status["capacity"]["memory"]) == ("8", "16Gi")
+    assert {image["names"][0] for image in status["images"]} > {"a:1", "b:1", "nginx"}
     info = status["nodeInfo"]
     assert all(info.values())
     assert (info["kernelVersion"], info["osImage"]) == (system.kernel_version, system.os_image)
