@@ -7,11 +7,14 @@
   Pods. The time counts from when the node was seen not Ready. It starts again when another fault ends, or another
   kube-controller-manager leads, because each leader counts the tolerations of Pods from its own first look. Scaled
   Deployments are ignored.
+* An eviction leaves as many Pods as their disruption budget requires. Pods that have failed or were deleted otherwise
+  still count, because the control plane may not have noticed that yet.
 * At the end every Deployment has all its replicas, ready, on Ready nodes.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -26,7 +29,11 @@ _NODE_FAULTS = ("kill", "pause", "wipe-disk")
 
 SHORT_LIVED = "ReplicaSet/rollout-"
 """Owners of the Pods of rollout workloads, which soon delete them."""
-_NOT_REPLACED = ("DaemonSet/", "Node/", "StatefulSet/", SHORT_LIVED, "ReplicaSet/replacement-")
+_BUDGETED = "ReplicaSet/eviction-"
+"""The owner of the Pods of the eviction workload."""
+_RELIST_S = 0.25
+"""Events this close together may come from one list of Pods, which does not show their order."""
+_NOT_REPLACED = (_BUDGETED, "DaemonSet/", "Node/", "StatefulSet/", SHORT_LIVED, "ReplicaSet/replacement-")
 """Owners whose Pods are not replaced on another node: they belong to their node, keep their identity while the node may
 still run them, or clients delete them.
 """
@@ -61,6 +68,26 @@ def violations(
 def deployments_unknown(events: Sequence[Event]) -> bool:
     """Whether the state of the Deployments at the end is unknown."""
     return any(isinstance(event, DeploymentSample) and event.error for event in events)
+
+
+def exceeded_budget(events: Sequence[Event], min_available: int) -> list[Violation]:
+    """Return the evictions that left too few Pods of the eviction workload."""
+    changes = [event for event in events if isinstance(event, PodChange) and event.owner.startswith(_BUDGETED)]
+    ready_s: dict[str, float] = {}
+    last: dict[str, PodChange] = {}
+    evictions = []
+    for change in sorted(changes, key=lambda change: change.at_s):
+        if change.ready:
+            ready_s.setdefault(change.uid, change.at_s)
+        elif change.evicted and change.uid in last and last[change.uid].ready:
+            evictions.append(change)
+        last[change.uid] = change
+    found, times_s = [], list(ready_s.values())
+    for evicted, pod in enumerate(evictions, 1):
+        if (left := bisect_right(times_s, pod.at_s + _RELIST_S) - evicted) < min_available:
+            reason = f"the eviction of Pod {pod.name} left {left} ready Pods, but the budget requires {min_available}"
+            found.append(Violation(reason, at_s=pod.at_s))
+    return found
 
 
 def _rebound(events: Sequence[Event]) -> Iterator[Violation]:

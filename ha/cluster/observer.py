@@ -220,6 +220,7 @@ def _pod_event(pod: Object, at_s: float, *, deleted: bool) -> PodChange:
         ready=_ready(pod) == "True" and not is_deleting(pod),
         owner=f"{owner['kind']}/{owner['name']}" if owner else "",
         deleted=deleted,
+        evicted=is_deleting(pod) and condition_status(pod, "DisruptionTarget") == "True",
     )
 
 

@@ -26,7 +26,7 @@ from ha.check.store_facts import Facts
 from ha.check.violation import Violation
 from ha.experiment.recording import Recording
 from ha.experiment.run import Observed
-from ha.history import Event, PodRun
+from ha.history import Event, PodChange, PodRun
 from ha.history.result import Claim, FaultRecord, NodeRecord
 from ha.spec import Checker, Scenario, Timings
 
@@ -146,6 +146,11 @@ def _control_plane(
     if has_identities and not any(isinstance(event, PodRun) for event in events):
         doubt = "no Pod of the StatefulSet was seen running"
     yield _Finding("pods", "Pods stay on one node, and are replaced when it is lost", found, doubt)
+    for workload in scenario.experiment.workloads:
+        if workload.type == "eviction":
+            doubt = "" if any(isinstance(e, PodChange) and e.evicted for e in events) else "no Pod was evicted"
+            found = pods.exceeded_budget(events, workload.replicas - 1)
+            yield _Finding("pods", "evictions respect the disruption budget", found, doubt)
 
 
 def _eviction(timings: Timings) -> pods.Eviction:

@@ -171,6 +171,8 @@ class PodChange(_Event, frozen=True, tag="pod"):
     owner: str = ""
     """``Kind/name`` of its controller, or empty."""
     deleted: bool = False
+    evicted: bool = False
+    """An eviction, which must respect its disruption budget, is deleting it."""
 
     @property
     def is_component(self) -> bool:

@@ -202,6 +202,11 @@ class KubeClient:
         """Delete all objects of a kind in a namespace."""
         await self._call("DELETE", kind.path(namespace))
 
+    async def evict(self, pod_name: str, namespace: str) -> None:
+        """Delete a Pod if its disruption budget allows it. Raises ApiError (429) if not."""
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod_name}}
+        await self._call("POST", POD.path(namespace, pod_name, "eviction"), eviction)
+
     async def bind(self, pod_name: str, namespace: str, node: str, *, uid: str | None = None) -> None:
         """Assign a Pod to a node. Raises a conflict if it is assigned already."""
         meta: Object = {"name": pod_name, "namespace": namespace}

@@ -248,7 +248,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return [self.at_s + i * self.every_s for i in range(ceil((load_s - self.at_s) / self.every_s))]
 
 
-_RATES_PER_S: dict[WorkloadType, float] = {"cached-read": 50, "service": 100, "rollout": 1, "replacement": 1}
+_RATES_PER_S: dict[WorkloadType, float] = {
+    "cached-read": 50,
+    "service": 100,
+    "rollout": 1,
+    "replacement": 1,
+    "eviction": 1,
+}
 """By type of workload: the rate if a file sets none."""
 
 
@@ -265,6 +271,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "HTTP requests to a Service, through kube-proxy. rollout: create Deployments and wait for their Pods. "
             "replacement: delete Pods of a Deployment and wait for new ones. deployment: run the Pods of a Deployment. "
             "stateful-set: run those of a StatefulSet, and record when each of them ran. "
+            "eviction: evict all Pods of a Deployment whose disruption budget allows one. "
             "store: use all of etcd's API; each client talks to one member. put: put unique keys into etcd, which must "
             "all exist in the end. lock: hold locks in etcd with leases. watch: watch everything that the other "
             "workloads write, at single members, at all members and at the API."
@@ -275,15 +282,16 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         Meta(
             ge=1,
             le=256,
-            description="The number of concurrent clients or watchers. Not for deployment, stateful-set, replacement.",
+            description="The number of concurrent clients or watchers. Not for deployment, stateful-set, replacement, "
+            "eviction.",
         ),
     ] = 4
     rate_per_s: Annotated[
         Rate | None,
         Meta(
             description="Operations per second of all clients together. Default: 50 for cached-read, 100 for service, "
-            "1 for rollout and replacement, otherwise a closed loop. deployment, stateful-set: how many times per "
-            "second it is scaled to a random number of replicas. Default: never."
+            "1 for rollout, replacement and eviction, otherwise a closed loop. deployment, stateful-set: how many "
+            "times per second it is scaled to a random number of replicas. Default: never."
         ),
     ] = field(name="rate", default=None)
     keys: Annotated[
@@ -291,7 +299,11 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     ] = 10
     replicas: Annotated[
         int,
-        Meta(ge=1, le=100, description="deployment, stateful-set, service, rollout, replacement: the number of Pods."),
+        Meta(
+            ge=1,
+            le=100,
+            description="deployment, stateful-set, service, rollout, replacement, eviction: the number of Pods.",
+        ),
     ] = 4
     value_bytes: Annotated[
         int,

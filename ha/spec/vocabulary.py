@@ -111,6 +111,7 @@ WorkloadType: TypeAlias = Literal[
     "replacement",
     "deployment",
     "stateful-set",
+    "eviction",
     "store",
     "put",
     "lock",

@@ -37,6 +37,7 @@ WORKLOADS: Mapping[WorkloadType, WorkloadKind] = {
     "replacement": WorkloadKind(frozenset({"rate", "replicas"}), ("replacement",)),
     "deployment": WorkloadKind(frozenset({"replicas", "rate"})),
     "stateful-set": WorkloadKind(frozenset({"replicas", "rate"})),
+    "eviction": WorkloadKind(frozenset({"replicas", "rate"})),
     "store": WorkloadKind(
         frozenset({"clients", "rate", "keys"}),
         operations=("write", "read"),

@@ -16,6 +16,7 @@ from ha.workload.cached_read import CachedRead
 from ha.workload.context import Context, NotSetUpError
 from ha.workload.create import Create
 from ha.workload.deployment import Deployment, StatefulSet
+from ha.workload.eviction import Eviction
 from ha.workload.lock import lock_driver
 from ha.workload.pacing import Arrivals
 from ha.workload.put import put_driver
@@ -55,6 +56,7 @@ DRIVERS: Mapping[WorkloadType, Callable[[Context], Driver]] = {
     "replacement": Replacement,
     "deployment": Deployment,
     "stateful-set": StatefulSet,
+    "eviction": Eviction,
     "store": Store,
     "put": put_driver,
     "lock": lock_driver,

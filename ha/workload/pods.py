@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
@@ -80,6 +81,11 @@ class PodClient:
                     raise
 
         await self._repeat(request)
+
+    async def try_evict(self, name: str) -> None:
+        """Request the eviction of a Pod once. Refusals and failures are expected."""
+        with suppress(ApiError, HttpError):
+            await self._client.evict(name, WORKLOAD_NAMESPACE)
 
     async def wait_ready(self, app: str, at_least: int) -> list[str]:
         """Wait for ready Pods of a Deployment, and return their names."""

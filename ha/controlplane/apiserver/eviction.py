@@ -11,12 +11,18 @@ from ha.controlplane.apiserver.list_options import ListOptions
 from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.registry import Registry
 from ha.kube import errors
-from ha.kube.conditions import condition_status
+from ha.kube.conditions import condition_status, with_condition
 from ha.kube.errors import ApiError
 from ha.kube.kinds import POD, POD_DISRUPTION_BUDGET, Object
 from ha.kube.meta import is_deleting, labels_of, timestamp
 from ha.kube.selectors import budget_selector
 
+_TARGET = {
+    "type": "DisruptionTarget",
+    "status": "True",
+    "reason": "EvictionByEvictionAPI",
+    "message": "Eviction API: evicting",
+}
 _VIOLATION = "Cannot evict pod as it would violate the pod's disruption budget."
 
 
@@ -34,7 +40,14 @@ class Eviction:
         budget = await self._find_budget(namespace, pod) if _needs_budget(pod) else None
         if budget is not None and not _may_ignore(budget, pod):
             await self._decrement(namespace, budget["metadata"]["name"], name, dry_run=bool(options.dry_run))
+        if _needs_budget(pod) and not options.dry_run:
+            await self._registry.update(pods, namespace, name, self._mark_target, part="status")
         await self._deletion.delete(pods, namespace, name, options)
+
+    def _mark_target(self, pod: Object) -> Object:
+        status = pod.setdefault("status", {})
+        status["conditions"] = with_condition(status.get("conditions"), _TARGET, timestamp(self._registry.wall_clock()))
+        return pod
 
     async def _find_budget(self, namespace: str, pod: Object) -> Object | None:
         strategy = self._registry.strategies[POD_DISRUPTION_BUDGET]

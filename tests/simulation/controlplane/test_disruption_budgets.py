@@ -5,14 +5,18 @@ from __future__ import annotations
 import pytest
 import trio
 
+from ha.controlplane.apiserver import eviction
+from ha.experiment.simulation import run_scenario
 from ha.kube.kinds import POD, POD_DISRUPTION_BUDGET, Object
+from ha.spec import Experiment, Scenario, Workload
+from ha.spec.load import load_topology
 from tests.simulation.controlplane.cluster import Cluster
 
 
 async def evict(cluster: Cluster, name: str) -> int:
     """Request an eviction. Return the status of the response."""
-    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": "default"}}
-    return (await cluster.api.request("POST", POD.path("default", name, "eviction"), eviction)).status
+    body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": "default"}}
+    return (await cluster.api.request("POST", POD.path("default", name, "eviction"), body)).status
 
 
 @pytest.mark.parametrize("rule", [{"maxUnavailable": 1}, {"minAvailable": 3}, {"minAvailable": "75%"}])
@@ -45,3 +49,12 @@ async def test_concurrent_evictions_never_exceed_the_budget(cluster: Cluster, ru
     found = await cluster.find(POD_DISRUPTION_BUDGET, "web")
     assert found is not None
     assert found["status"]["expectedPods"] == 4
+
+
+def test_a_run_fails_if_the_server_ignores_the_budget(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(eviction, "_may_ignore", lambda _budget, _pod: True)
+    workloads = [Workload(type="create", clients=1, rate_per_s=5), Workload(type="eviction", replicas=2)]
+    experiment = Experiment(name="a", claim="", topologies=[], duration_s=1, workloads=workloads, faults=[])
+    scenario = Scenario(name="a", topology=load_topology("single-node"), experiment=experiment, world="sim")
+    run, _ = run_scenario(scenario, seed=1)
+    assert [claim.checker for claim in run.result.claims if claim.held is False] == ["pods"]
