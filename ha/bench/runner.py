@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from ha.bench import (
+    api,
     bring_up,
     checker,
     failover,
@@ -26,6 +27,7 @@ from ha.spec import Benchmark
 from ha.spec.benchmarks import MeasureName
 
 MEASURES: dict[MeasureName, Measure] = {
+    "api": api.MEASURE,
     "bring-up": bring_up.MEASURE,
     "checker": checker.MEASURE,
     "failover": failover.MEASURE,

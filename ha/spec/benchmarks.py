@@ -21,6 +21,7 @@ from ha.spec.vocabulary import MutantName, Name, Period, TimingsPreset
 from ha.spec.workloads import check_workload_fields
 
 MeasureName: TypeAlias = Literal[
+    "api",
     "bring-up",
     "checker",
     "comparison",
@@ -120,6 +121,22 @@ def below(path: str, report: Report, *, without: str = "") -> Report:
         report(f"{path}.{field.removeprefix(without)}", message, allowed=allowed, near=near)
 
     return prefixed
+
+
+class Api(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Cached reads, writes and watch events of one API server, per second of its CPU time. The reference is its
+    health check.
+    """
+
+    duration_s: Annotated[Period, Meta(description="Duration of each load in each round.")] = field(
+        name="duration", default=2.0
+    )
+    watchers: Annotated[int, Meta(ge=1, le=1000, description="The number of watches that get each change.")] = 100
+    object_bytes: Annotated[int, Meta(ge=1, le=100_000, description="The data of each ConfigMap.")] = 1024
+
+    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+        if self.shape.store_alone:
+            report("topology", f"{self.shape.name!r} has no API server", allowed="a topology with a control plane")
 
 
 class BringUp(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):

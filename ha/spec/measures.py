@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ha.spec.benchmarks import (
+    Api,
     Benchmark,
     BringUp,
     CheckerSpeed,
@@ -18,6 +19,7 @@ from ha.spec.benchmarks import (
 from ha.spec.comparison import Comparison
 
 MEASURES: dict[MeasureName, type[Benchmark]] = {
+    "api": Api,
     "bring-up": BringUp,
     "checker": CheckerSpeed,
     "comparison": Comparison,

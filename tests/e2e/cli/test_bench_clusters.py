@@ -84,6 +84,12 @@ def test_a_failover_is_compared_with_etcd(tmp_path: Path) -> None:
     assert kill.ours < pause.ours, "closed connections reveal a killed leader"
 
 
+def test_a_write_costs_the_api_server_more_than_a_cached_read(tmp_path: Path) -> None:
+    text = "measure: api\ntopology: single-node\ntimings: upstream\nrounds: 1\nduration: 300ms\nwatchers: 10\n"
+    rows = measured(tmp_path, text, 0)
+    assert 0 < rows["writes"].ours < min(rows["cached reads"].ours, rows["watch events"].ours)
+
+
 def test_bring_up_takes_until_the_cluster_is_ready(tmp_path: Path) -> None:
     etcd_binary()  # fails without one
     rows = measured(tmp_path, BRING_UP, 0)
