@@ -139,7 +139,9 @@ def _run(spec: Api, session: Session[_Rates]) -> None:
 
 
 def _summarize(_spec: Api, session: Session[_Rates]) -> Measured:
-    return Measured(rows=[row(case, "ops/core s", *zip(*session.figures(case), strict=True)) for case in session.measured])
+    return Measured(
+        rows=[row(case, "ops/core s", *zip(*session.figures(case), strict=True)) for case in session.measured]
+    )
 
 
 MEASURE = Measure(

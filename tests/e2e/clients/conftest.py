@@ -1,4 +1,4 @@
-"""A cluster, and the clients that people have: the installed kubectl, and a recent kubectl and helm from `.ci/clients`.
+"""A cluster, and the clients that people have: kubectl and helm from `.ci/clients`.
 
 A missing client skips its tests. With the variable CI set, it fails them.
 """
@@ -6,9 +6,9 @@ A missing client skips its tests. With the variable CI set, it fails them.
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -24,12 +24,17 @@ RECENT = Path(__file__).parents[3] / ".clients"
 
 @pytest.fixture(scope="package")
 def kubeconfig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    with running_cluster("single-node", tmp_path_factory.mktemp("home")) as path:
+        yield path
+
+
+@contextmanager
+def running_cluster(topology: str, home: Path) -> Iterator[Path]:
     """The kubeconfig of a running cluster, which is stopped at the end."""
-    home = tmp_path_factory.mktemp("home")
-    done = ha("up", "single-node", home=home)
+    done = ha("up", topology, home=home)
     try:
         assert done.returncode == 0, done.stderr
-        yield home / ".local/state/ha/single-node/kubeconfig"
+        yield home / f".local/state/ha/{topology}/kubeconfig"
         logs = [log.read_text(errors="replace") for log in home.rglob("*.log") if "_" not in log.name]  # not of Pods
         assert logs
         assert DENIAL.findall("\n".join(logs)) == []
@@ -65,15 +70,16 @@ class Client:
         return subprocess.Popen([self._program, *arguments], stdout=subprocess.PIPE, text=True, env=self._environment)
 
 
-@pytest.fixture(params=["installed", "recent"])
+@pytest.fixture
 def kubectl(request: pytest.FixtureRequest, kubeconfig: Path) -> Client:
-    """Two versions of kubectl."""
-    return _client(shutil.which("kubectl") if request.param == "installed" else RECENT / "kubectl", kubeconfig)
+    """The newest kubectl, unless a test names a version. `test_everyday` runs all versions."""
+    version = getattr(request, "param", "recent")
+    return Client(require(RECENT / ("" if version == "recent" else version) / "kubectl"), kubeconfig)
 
 
 @pytest.fixture
 def helm(kubeconfig: Path) -> Client:
-    return _client(RECENT / "helm", kubeconfig)
+    return Client(require(RECENT / "helm"), kubeconfig)
 
 
 @pytest.fixture
@@ -101,9 +107,9 @@ def write_chart(directory: Path, files: dict[str, str]) -> None:
         (directory / file).write_text(text)
 
 
-def _client(program: str | Path | None, kubeconfig: Path) -> Client:
-    if program is not None and Path(program).exists():
-        return Client(Path(program), kubeconfig)
+def require(program: Path) -> Path:
+    if program.exists():
+        return program
     if os.environ.get("CI"):
         pytest.fail("a client is missing, and CI must test with it: run .ci/clients")
-    pytest.skip(f"{program or 'kubectl'} is not installed")
+    pytest.skip(f"{program} is not installed")

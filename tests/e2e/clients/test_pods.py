@@ -107,6 +107,7 @@ def test_exec(kubectl: Client, name: str, tmp_path: Path) -> None:
     assert (tmp_path / "back").read_text() == "copied"
 
 
+@pytest.mark.parametrize("kubectl", ["1.20", "recent"], indirect=True)  # SPDY, WebSocket
 def test_port_forward(kubectl: Client, name: str) -> None:
     kubectl("run", name, "--image=nginx")
     kubectl("wait", f"pod/{name}", "--for=condition=Ready", "--timeout=30s")
@@ -119,6 +120,7 @@ def test_port_forward(kubectl: Client, name: str) -> None:
         forwarding.kill()
 
 
+@pytest.mark.parametrize("kubectl", ["1.20", "recent"], indirect=True)  # SPDY, WebSocket
 def test_attach(kubectl: Client, name: str) -> None:
     """The client sends the input of the main command, and the container ends with it."""
     output = kubectl(

@@ -20,6 +20,10 @@ PROGRAMS = Path(__file__).with_name("programs")
 
 @pytest.mark.parametrize("program", ["official", "with_kr8s", "with_lightkube"])
 def test_client(kubeconfig: Path, name: str, custom: tuple[dict[str, Any], dict[str, Any]], program: str) -> None:
+    run_program(program, kubeconfig, name, custom)
+
+
+def run_program(program: str, kubeconfig: Path, name: str, custom: tuple[dict[str, Any], dict[str, Any]]) -> None:
     done = subprocess.run(
         [sys.executable, PROGRAMS / f"{program}.py", name, *map(json.dumps, custom)],
         env=os.environ | {"KUBECONFIG": str(kubeconfig)},
