@@ -61,11 +61,11 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     old: Entry | None
     new: Entry | None
 
-    def affects_node(self, node: str) -> bool:
-        """Whether a Pod was on a node before the change, or is there afterwards."""
-        return (self.new is not None and self.new.fields.get(NODE_NAME) == node) or (
-            self.old is not None and self.old.fields.get(NODE_NAME) == node
-        )
+    @property
+    def nodes(self) -> list[str]:
+        """The nodes of a Pod before and after the change."""
+        entries = (entry for entry in (self.old, self.new) if entry is not None and NODE_NAME in entry.fields)
+        return sorted({entry.fields[NODE_NAME] for entry in entries})
 
 
 class ResourceCache:
@@ -80,6 +80,7 @@ class ResourceCache:
         self._log: list[Change] = []
         self._log_start = 0  # the cursor of the first change in the log
         self._log_bytes = 0
+        self._cursors_on: dict[str, list[int]] = {}  # by node: where the log has changes of its Pods
         self._oldest_revision = 0
         self._changed = trio.Event()
         self._changed_on: dict[str, trio.Event] = {}
@@ -133,7 +134,7 @@ class ResourceCache:
         for entry in self._entries.values():
             self._index(None, entry)
         self._log_start += len(self._log) + 1
-        self._log, self._log_bytes = [], 0
+        self._log, self._log_bytes, self._cursors_on = [], 0, {}
         self._oldest_revision = revision
         self._notify()
 
@@ -152,6 +153,9 @@ class ResourceCache:
 
     def _append(self, change: Change) -> None:
         self._index(change.old, change.new)
+        nodes = change.nodes
+        for node in nodes:
+            self._cursors_on.setdefault(node, []).append(self.end)
         self._log.append(change)
         self._log_bytes += len(change.old.raw) if change.old else 0
         while len(self._log) >= 2 * self._log_size or self._log_bytes > _LOG_BYTES_MAX:
@@ -160,9 +164,8 @@ class ResourceCache:
             self._notify()  # so that idle watches of nodes advance before the log drops their position
             return
         self._wake_general()
-        for entry in (change.old, change.new):
-            event = self._changed_on.pop(entry.fields.get(NODE_NAME, ""), None) if entry is not None else None
-            if event is not None:
+        for node in nodes:
+            if (event := self._changed_on.pop(node, None)) is not None:
                 event.set()
 
     def _halve_log(self) -> None:
@@ -171,6 +174,8 @@ class ResourceCache:
         self._log_bytes -= sum(len(change.old.raw) for change in self._log[:count] if change.old)
         del self._log[:count]
         self._log_start += count
+        kept = {node: self._cursors_from(self._log_start, node) for node in self._cursors_on}
+        self._cursors_on = {node: cursors for node, cursors in kept.items() if cursors}
 
     def _notify(self) -> None:
         """Wake all watches."""
@@ -200,9 +205,17 @@ class ResourceCache:
             return None
         return self._log_start + bisect_left(self._log, revision + 1, key=lambda change: change.revision)
 
-    def changes_from(self, cursor: int) -> list[Change] | None:
-        """Return all changes from a cursor on. None: the cursor is too old."""
-        return None if cursor < self._log_start else self._log[cursor - self._log_start :]
+    def changes_from(self, cursor: int, node: str | None = None) -> list[Change] | None:
+        """Return all changes from a cursor on, or those of the Pods on a node. None: the cursor is too old."""
+        if cursor < self._log_start:
+            return None
+        if node is None:
+            return self._log[cursor - self._log_start :]
+        return [self._log[at - self._log_start] for at in self._cursors_from(cursor, node)]
+
+    def _cursors_from(self, cursor: int, node: str) -> list[int]:
+        cursors = self._cursors_on.get(node, [])
+        return cursors[bisect_left(cursors, cursor) :]
 
     async def wait_change(self, node: str | None = None) -> None:
         """Wait for the next change. `node`: of a Pod on this node, although other changes may end the wait, too."""

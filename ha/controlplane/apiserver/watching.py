@@ -93,10 +93,10 @@ class Watcher:
         if not await self._begin(send):
             return
         bookmark_s = self._next_bookmark_s()
-        while (changes := self._cache.changes_from(self._cursor)) is not None:
+        while (changes := self._cache.changes_from(self._cursor, self._node)) is not None:
             now_s = trio.current_time()
+            self._cursor = self._cache.end
             if changes:
-                self._cursor += len(changes)
                 if frames := self._frames(changes):
                     await send(frames)
             elif now_s >= end_s:
@@ -140,8 +140,6 @@ class Watcher:
         return True
 
     def _frames(self, changes: Iterable[Change]) -> bytes:
-        if self._node is not None:
-            changes = (change for change in changes if change.affects_node(self._node))
         return b"".join(self._convert(c) for c in changes if c.revision > self._position)
 
     def _convert(self, change: Change) -> bytes:
