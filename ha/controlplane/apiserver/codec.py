@@ -17,6 +17,7 @@ from ha.controlplane.apiserver.conversion import convert
 from ha.kube.kinds import Kind, Object
 
 _NOT_STORED = frozenset({"resourceVersion", "selfLink"})
+_EMPTY: tuple[object, ...] = ({}, [])
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +29,7 @@ class Codec:
 
     def encode(self, obj: Object) -> bytes:
         """Return the stored form."""
-        meta = {k: v for k, v in obj["metadata"].items() if k not in _NOT_STORED}
+        meta = {k: v for k, v in obj["metadata"].items() if k not in _NOT_STORED and v not in _EMPTY}
         assert meta, "a stored object has a name"
         body = {"kind": self.kind.kind, "apiVersion": self.kind.api_version, "metadata": meta}
         body.update((k, v) for k, v in obj.items() if k not in body)

@@ -236,7 +236,7 @@ class DeploymentController(Controller):
         shown = deployment.get("status") or {}
         wanted = {**counts, "conditions": new_conditions}
         if any(shown.get(k, 0) != v for k, v in wanted.items()):
-            changed = {**deployment, "status": {**shown, **wanted}}
+            changed = {**deployment, "status": {k: v for k, v in (shown | wanted).items() if v}}
             await self._client.update(DEPLOYMENT, changed, subresource="status")
         return check_in_s
 

@@ -84,6 +84,8 @@ class EndpointsController(Controller):
         if not service["spec"].get("selector") or is_deleting(service):
             return
         labels, subsets = labels_of(service), _subsets(_endpoints_of(service, self._informers[POD].list()))
+        if service["spec"].get("clusterIP") == "None":
+            labels = {**labels, "service.kubernetes.io/headless": ""}
         if shown is None:
             wanted = {"metadata": {"name": name, "namespace": namespace, "labels": labels}, "subsets": subsets}
             await self._client.create(ENDPOINTS, wanted)

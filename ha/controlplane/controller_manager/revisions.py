@@ -84,6 +84,9 @@ class RevisionedController(PodOwnerController):
             if error.status != 409:
                 raise
         existing = await self._client.get(CONTROLLER_REVISION, revision["metadata"]["name"], meta["namespace"])
+        if controller_of(existing) is None and existing.get("data") == data:  # an earlier owner has orphaned it
+            adopted = {**existing["metadata"], "ownerReferences": revision["metadata"]["ownerReferences"]}
+            return await self._client.update(CONTROLLER_REVISION, {**existing, "metadata": adopted})
         if is_controlled_by(existing, owner) and existing.get("data") == data:
             return existing  # the informer did not show it yet
         status = owner.get("status") or {}

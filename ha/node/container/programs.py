@@ -107,6 +107,7 @@ async def _agnhost(context: Context, arguments: Sequence[str]) -> int:
     options = _parse_options(arguments[1:])
     match name:
         case "pause":
+            write("Paused", "stdout", context.host.log)
             return await _pause(context, ())
         case "serve-hostname":
             return await _serve_http(context, options.get("port", "9376"), _answer_hostname)
@@ -134,7 +135,9 @@ async def _serve_http(context: Context, port: str, answer: Callable[[Context, ht
         await trio.lowlevel.checkpoint()
         return answer(context, request)
 
-    await http.serve(await context.host.net.listen(int(port)), handle, log=context.host.log)
+    listener = await context.host.net.listen(int(port))
+    write(f"Started HTTP server on port {port}", "stderr", context.host.log)
+    await http.serve(listener, handle, log=context.host.log)
 
 
 def _answer_hostname(context: Context, _request: http.Request) -> http.Response:

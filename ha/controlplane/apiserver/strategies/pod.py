@@ -167,6 +167,7 @@ def _fields(pod: Object) -> Fields:
 
 def default_pod_spec(spec: Object) -> None:
     """Set upstream's defaults for the fields that exist here."""
+    _drop_empty(spec)
     for container in [*(spec.get("initContainers") or []), *(spec.get("containers") or [])]:
         _default_container(container)
     spec.setdefault("restartPolicy", "Always")
@@ -183,7 +184,14 @@ def default_pod_spec(spec: Object) -> None:
             volume[source].setdefault("defaultMode", 0o644)
 
 
+def _drop_empty(obj: Object) -> None:
+    """Remove what clients in Go omit. Otherwise a template that they return would count as a new version."""
+    for field in [field for field, value in obj.items() if value in ([], "") or (field, value) == ("nodeSelector", {})]:
+        del obj[field]
+
+
 def _default_container(container: Object) -> None:
+    _drop_empty(container)
     container.setdefault("resources", {})
     container.setdefault("terminationMessagePath", "/dev/termination-log")
     container.setdefault("terminationMessagePolicy", "File")
@@ -248,7 +256,7 @@ def _check_volumes(spec: Object, path: str) -> list[Cause]:
 def _check_dns(spec: Object, path: str) -> list[Cause]:
     names = [field for field in ("hostname", "subdomain") if spec.get(field)]
     causes = [cause for field in names for cause in check_name(f"{path}.{field}", spec[field], "label")]
-    if spec["dnsPolicy"] not in ("", *_DNS_POLICIES):
+    if spec["dnsPolicy"] not in _DNS_POLICIES:
         causes.append(Cause.unsupported(f"{path}.dnsPolicy", spec["dnsPolicy"], _DNS_POLICIES))
     return causes
 
