@@ -1,7 +1,7 @@
 """What a container gets from the API: environment variables and volumes.
 
-Volumes are directories on the kubelet's disk. A file of a ConfigMap or Secret has the content that the object had when
-the container started. A volume with a token is written once, and again before the token expires. So it does not keep
+Volumes are directories on the kubelet's disk. The files of ConfigMaps, Secrets and the downward API follow their
+sources. A volume with a token is written once, and again before the token expires. So it does not keep
 a container from restarting while the API is unavailable.
 """
 
@@ -10,7 +10,9 @@ from __future__ import annotations
 import re
 from base64 import b64decode
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from math import ceil
+from posixpath import normpath
 from typing import TypeAlias
 
 from ha.kube.errors import ApiError
@@ -31,6 +33,7 @@ _RENEWAL_SHARE = 0.8
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _REFERENCE = re.compile(r"\$\$|\$\(([-._a-zA-Z0-9]+)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.+)'\]")
+_WITH_FILES = ("configMap", "downwardAPI", "projected", "secret")
 _VOLUMES = "configMap, downwardAPI, emptyDir, hostPath, persistentVolumeClaim, projected, secret"
 
 
@@ -167,7 +170,7 @@ class Inputs:
                 if sub_path.startswith("/") or ".." in sub_path.split("/"):
                     raise InputError(f"subPath {sub_path!r} must be a relative path without '..'")
                 source += f"/{sub_path}"
-            read_only = bool(mount.get("readOnly") or token_paths(volumes[name]))
+            read_only = bool(mount.get("readOnly") or has_files(volumes[name]))
             mounts.append(Mount(self._host.process, source, mount["mountPath"], read_only))
         return mounts
 
@@ -184,9 +187,25 @@ class Inputs:
     def _directory(self, volume: Object) -> str:
         return f"{directory_of(self._pod['metadata']['uid'])}/volumes/{volume['name']}"
 
+    async def update_files(self) -> None:
+        """Write what has changed, and tokens that expire soon. Raises InputError, ApiError, HttpError, OSError."""
+        for volume in sorted(filter(has_files, self._pod["spec"].get("volumes") or []), key=token_paths, reverse=True):
+            tokens = self._read_tokens(volume)
+            if not token_paths(volume) or any(_is_due(token, self._host.wall_clock()) for token in tokens):
+                await self._write(volume)
+
     async def _write(self, volume: Object) -> None:
-        for path, data in (await self._files(volume)).items():
-            await self._host.disk.replace(f"{self._directory(volume)}/{path}", data)
+        disk, directory, files = self._host.disk, self._directory(volume), await self._files(volume)
+        source: Object = next((volume[kind] for kind in _WITH_FILES if kind in volume), {})
+        modes = {item["path"]: item["mode"] for item in source.get("items") or [] if "mode" in item}
+        for name in sorted(set(disk.list(directory)) - {normpath(path).partition("/")[0] for path in files}):
+            disk.remove(f"{directory}/{name}")
+        for path, data in files.items():
+            with suppress(FileNotFoundError):
+                if disk.read(f"{directory}/{path}") == data:
+                    continue
+            await disk.replace(f"{directory}/{path}", data)
+            disk.set_mode(f"{directory}/{path}", modes.get(path) or source.get("defaultMode", 0o644))
 
     async def _files(self, source: Object) -> dict[str, bytes]:
         """The files of a volume, or of one source of a projected volume."""
@@ -208,12 +227,6 @@ class Inputs:
         raise InputError(f"volumes of type {kinds} are not supported; available: {_VOLUMES}")
 
     # --- tokens
-
-    async def renew_tokens(self) -> None:
-        """Write the volumes again whose tokens expire soon. Raises InputError, ApiError, HttpError, OSError."""
-        for volume in self._pod["spec"].get("volumes") or []:
-            if any(_is_due(token, self._host.wall_clock()) for token in self._read_tokens(volume)):
-                await self._write(volume)
 
     def _read_tokens(self, volume: Object) -> list[bytes]:
         """The tokens in a volume, or none if one is missing."""
@@ -246,6 +259,11 @@ def _is_due(token: bytes, now_s: float) -> bool:
         return bool(now_s - claims["iat"] >= _RENEWAL_SHARE * (claims["exp"] - claims["iat"]))
     except (KeyError, TypeError, ValueError):  # the file is damaged
         return True
+
+
+def has_files(volume: Object) -> bool:
+    """Whether the kubelet writes the files of a volume."""
+    return any(kind in volume for kind in _WITH_FILES)
 
 
 def directory_of(uid: str) -> str:

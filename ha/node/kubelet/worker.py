@@ -38,6 +38,7 @@ from ha.node.kubelet.inputs import (
     Read,
     directory_of,
     expand,
+    has_files,
     host_name,
     token_paths,
 )
@@ -158,8 +159,8 @@ class PodWorker:
         """Run the pod. Returns after it was stopped and cleaned up."""
         await self._runtime.run_pod_sandbox(sandbox_of(self.pod))
         async with trio.open_nursery() as nursery:
-            if any(map(token_paths, self.pod["spec"].get("volumes") or [])):
-                nursery.start_soon(self._renew_tokens)
+            if any(map(has_files, self.pod["spec"].get("volumes") or [])):
+                nursery.start_soon(self._update_files)
             while True:
                 self._changed = trio.Event()
                 if self.stopping:
@@ -380,13 +381,14 @@ class PodWorker:
             self.pod, self._read, self._find_claim, host=self._host, pod_ip=ip, create_token=self._create_token
         )
 
-    async def _renew_tokens(self) -> None:
+    async def _update_files(self) -> None:
+        only_tokens = all(map(token_paths, filter(has_files, self.pod["spec"]["volumes"])))
         while self._last_status.get("phase") not in ("Succeeded", "Failed"):
             try:
-                await self._inputs().renew_tokens()
+                await self._inputs().update_files()
             except (ApiError, HttpError, InputError, OSError, KeyError, ValueError) as error:
-                self._host.log("token not renewed, retrying", pod=self.pod["metadata"]["name"], error=str(error))
-            await trio.sleep(_TOKEN_CHECK_S)
+                self._host.log("volumes not updated, retrying", pod=self.pod["metadata"]["name"], error=str(error))
+            await trio.sleep(_TOKEN_CHECK_S if only_tokens else self._config.node_status_update_s)
 
     def _mount_message(self, container: Object, volumes: list[Mount]) -> list[Mount]:
         """Create the empty file for the termination message, unless a volume covers its path. Raises OSError."""
