@@ -31,6 +31,8 @@ class EventRecorder:
         self._client = client
         self._component = component
         self._host = host
+        self._last_us = 0
+        """The time in the name of the last event. kubectl prints the events of one second in the order of names."""
         self._send, self._receive = trio.open_memory_channel[Object](_QUEUE)
         self._known: OrderedDict[tuple[str, str, str], Object] = OrderedDict()
 
@@ -47,11 +49,15 @@ class EventRecorder:
         """Queue an event about an object. Never blocks. `field_path`: the part of it, such as a container."""
         meta = obj["metadata"]
         now = timestamp(self._host.wall_clock())
+        self._last_us = max(self._last_us + 1, int(self._host.wall_clock() * 1e6))
         namespace = meta.get("namespace") or "default"
         event: Object = {
             "apiVersion": EVENT.api_version,
             "kind": EVENT.kind,
-            "metadata": {"name": f"{meta['name']}.{self._host.random.getrandbits(64):016x}", "namespace": namespace},
+            "metadata": {
+                "name": f"{meta['name']}.{self._last_us:x}{self._host.random.getrandbits(12):03x}",
+                "namespace": namespace,
+            },
             "involvedObject": {
                 "apiVersion": kind.api_version,
                 "kind": kind.kind,

@@ -15,6 +15,13 @@ _KEY_RULE = (
     "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  "
     "or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')"
 )
+_REQUIRED_KEYS = {
+    "kubernetes.io/dockercfg": (".dockercfg",),
+    "kubernetes.io/dockerconfigjson": (".dockerconfigjson",),
+    "kubernetes.io/ssh-auth": ("ssh-privatekey",),
+    "kubernetes.io/tls": ("tls.crt", "tls.key"),
+}
+"""By the type of a Secret."""
 _BYTES_MAX = 1024 * 1024
 
 
@@ -39,7 +46,7 @@ def secrets() -> Strategy:
     return Strategy(
         kind=SECRET,
         default=_default_secret,
-        validate=lambda obj: _check_data(obj, ("data",)),
+        validate=_validate_secret,
         validate_update=_validate_secret_update,
         fields=_secret_fields,
         field_names=frozenset({"type", OWNERSHIP_FIELD}),
@@ -78,6 +85,11 @@ def _default_secret(secret: Object) -> None:
     _join_lines(secret, "data")
     for key, text in (secret.pop("stringData", None) or {}).items():
         secret.setdefault("data", {})[key] = base64.b64encode(text.encode()).decode()
+
+
+def _validate_secret(secret: Object) -> list[Cause]:
+    missing = [key for key in _REQUIRED_KEYS.get(secret["type"], ()) if key not in secret.get("data", {})]
+    return _check_data(secret, ("data",)) + [Cause.required(f"data[{key}]") for key in missing]
 
 
 def _validate_secret_update(new: Object, old: Object) -> list[Cause]:

@@ -229,6 +229,7 @@ def custom_resources(kind: CustomKind, *, terminating: bool) -> Strategy:
         if "status" in kind.subresources:
             obj.pop("status", None)
 
+    selectable = [field.get("jsonPath", "").lstrip(".") for field in kind.declaration.get("selectableFields") or ()]
     scale = (kind.declaration.get("subresources") or {}).get("scale")
     return Strategy(
         kind=kind,
@@ -236,9 +237,18 @@ def custom_resources(kind: CustomKind, *, terminating: bool) -> Strategy:
         default=partial(structural.set_defaults, kind),
         validate=partial(structural.validate, kind),
         validates_status=True,
+        fields=lambda obj: {path: _field_text(obj, path) for path in selectable},
+        field_names=frozenset(selectable),
         scale=ScalePaths(scale["specReplicasPath"], scale["statusReplicasPath"], scale.get("labelSelectorPath") or "")
         if scale
         else ScalePaths(),
         generation=True,
         allow_unconditional_update=False,
     )
+
+
+def _field_text(value: object, path: str) -> str:
+    """Return a field as selectors compare it. A missing one is empty."""
+    for name in path.split("."):
+        value = value.get(name, "") if isinstance(value, dict) else ""
+    return value if isinstance(value, str) else str(value).lower()

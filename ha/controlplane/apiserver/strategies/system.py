@@ -12,6 +12,7 @@ from ha.kube.kinds import EVENT, EVENT_V1, LEASE, NAMESPACE, NODE, Object
 UNDELETABLE_NAMESPACES = frozenset({"default", "kube-system", "kube-public"})
 """Namespaces that cannot be deleted. Upstream: the NamespaceLifecycle admission plugin."""
 _REFERENCE = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
+_REFERENCE_SELECTORS = {f"{name}.{field}": field for name in ("involvedObject", "regarding") for field in _REFERENCE}
 
 
 def namespaces() -> Strategy:
@@ -122,9 +123,7 @@ def events(ttl_s: int) -> list[Strategy]:
             kind=kind,
             validate=lambda event: _validate_event(event_to_core(event)),
             fields=lambda event: _event_fields(event_to_core(event)),
-            field_names=frozenset(
-                {f"involvedObject.{f}" for f in _REFERENCE} | {"reason", "reportingComponent", "source", "type"},
-            ),
+            field_names=frozenset(_event_fields({})),
             has_field_conversion=True,
             allow_create_on_update=True,
             ttl_s=ttl_s,
@@ -146,7 +145,7 @@ def _validate_event(event: Object) -> list[Cause]:
 def _event_fields(event: Object) -> Fields:
     involved = event.get("involvedObject") or {}
     source = (event.get("source") or {}).get("component", "") or event.get("reportingComponent", "")
-    fields = {f"involvedObject.{f}": involved.get(f, "") for f in _REFERENCE}
+    fields = {selector: involved.get(field, "") for selector, field in _REFERENCE_SELECTORS.items()}
     fields["reason"] = event.get("reason", "")
     fields["reportingComponent"] = event.get("reportingComponent", "")
     fields["source"] = source
