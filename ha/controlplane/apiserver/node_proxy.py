@@ -10,7 +10,7 @@ import trio
 from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.registry import Registry
 from ha.controlplane.apiserver.routing import Route
-from ha.http import Request, Tunnel
+from ha.http import Request, Response, Tunnel
 from ha.http.forwarding import forward
 from ha.kube import errors
 from ha.kube.errors import ApiError
@@ -28,7 +28,7 @@ class NodeProxy:
         self._registry, self._reader, self._net = registry, reader, net
         self._kubelets = with_tls(net, kubelet_tls)
 
-    async def connect(self, request: Request, route: Route) -> Tunnel:
+    async def connect(self, request: Request, route: Route) -> Response | Tunnel:
         """Connect to the kubelet and forward the request. Raises ApiError."""
         assert route.name is not None, "a subresource has a name"
         pod = await self._read(POD, route.namespace, route.name)
@@ -36,6 +36,8 @@ class NodeProxy:
         if route.subresource != "portforward":
             path += f"/{_container(pod, request.query.get('container', ''))}"
         node = pod["spec"].get("nodeName")
+        if not node and route.subresource == "log":
+            return Response(204)
         if not node:
             raise errors.bad_request(f"pod {route.name} does not have a host assigned")
         kubelet = await self._dial(await self._read(NODE, None, node))

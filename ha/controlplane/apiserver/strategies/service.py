@@ -118,8 +118,9 @@ def _keep_allocated_values(new: Object, old: Object) -> None:
     """Keep allocated values that an update omits, unless the new type does not have them."""
     spec, before = new["spec"], old["spec"]
     if spec["type"] == "ExternalName":
-        return
-    if not spec.get("clusterIP") and before.get("clusterIP"):
+        for field in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy", "internalTrafficPolicy"):
+            spec.pop(field, None)
+    elif not spec.get("clusterIP") and before.get("clusterIP"):
         spec["clusterIP"] = before["clusterIP"]
         spec["clusterIPs"] = before.get("clusterIPs", [before["clusterIP"]])
     node_ports = {(p.get("protocol"), p.get("port")): p.get("nodePort") for p in before.get("ports") or []}
