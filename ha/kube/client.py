@@ -34,6 +34,8 @@ _JSON = "application/json"
 _MERGE_PATCH = "application/merge-patch+json"
 _DURATIONS_S = (0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 4, 8, 15, 30, 60)
 """Buckets, as upstream."""
+_IDLE_MAX = 32
+"""Enough connections for the workers of a busy controller-manager."""
 _WATCH_SLACK_S = 5.0
 """How long after its timeout a watch may continue before the server counts as dead."""
 
@@ -102,7 +104,7 @@ class KubeClient:
         self._timeout_s = timeout_s
         self._may_write = may_write
         self._headers = {"user-agent": user_agent, "accept": _JSON}
-        self._http = Client(net, server, headers=self._headers)
+        self._http = Client(net, server, headers=self._headers, max_idle=_IDLE_MAX)
         self._watches: set[trio.CancelScope] = set()
         self.responses: Counter[tuple[str, int]] = Counter()
         """By method and status."""
@@ -116,7 +118,7 @@ class KubeClient:
         """Close idle connections, and end every watch with ConnectionLost. Later requests use new connections."""
         for scope in list(self._watches):
             scope.cancel()
-        old, self._http = self._http, Client(self._net, self.server, headers=self._headers)
+        old, self._http = self._http, Client(self._net, self.server, headers=self._headers, max_idle=_IDLE_MAX)
         await old.aclose()
 
     async def get(

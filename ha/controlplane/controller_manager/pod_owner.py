@@ -32,6 +32,8 @@ from ha.kube.selectors import Selector, selector_of
 
 BURST = 500
 """How many Pods a controller creates or deletes for one owner at a time."""
+_BATCH_MAX = 4
+"""More concurrent requests only delay those of other clients. Upstream limits their rate instead."""
 _NAME_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 """Upstream's alphabet. Without vowels, random names contain no words."""
 _EXPECTATION_TIMEOUT_S = 30.0
@@ -218,7 +220,7 @@ class PodOwnerController(Controller):
                 for pod in pods[done : done + batch]:
                     nursery.start_soon(self._create_pod, owner, pod, failures)
             done += batch
-            batch *= 2
+            batch = min(2 * batch, _BATCH_MAX)
         if failures:
             raise failures[0]
 

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import gc
 import os
+import resource
 import selectors
 import signal
 import socket
@@ -351,5 +352,7 @@ def _preload(modules: list[str]) -> None:
     for module in modules:
         import_module(module)
     gc.collect()
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(files_max, 65536), files_max))  # for a thousand kubelets
     gc.freeze()
     gc.set_threshold(_COLLECT_EVERY)
