@@ -33,6 +33,7 @@ _RENEWAL_SHARE = 0.8
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _REFERENCE = re.compile(r"\$\$|\$\(([-._a-zA-Z0-9]+)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.+)'\]")
+_MESSAGE_BYTES_MAX = 4096
 _WITH_FILES = ("configMap", "downwardAPI", "projected", "secret")
 _VOLUMES = "configMap, downwardAPI, emptyDir, hostPath, persistentVolumeClaim, projected, secret"
 
@@ -225,6 +226,28 @@ class Inputs:
                 return {item["path"]: values[item["key"]] for item in items if item["key"] in values}
         kinds = ", ".join(sorted(source.keys() - {"name"}))
         raise InputError(f"volumes of type {kinds} are not supported; available: {_VOLUMES}")
+
+    # --- termination messages
+
+    def mount_message(self, container: Object, volumes: list[Mount]) -> list[Mount]:
+        """Create the empty file for the termination message, unless a volume covers its path. Raises OSError."""
+        path, source = container.get("terminationMessagePath"), self._message_file(container["name"])
+        if not path or any(path.startswith(f"{volume.path.rstrip('/')}/") for volume in volumes):
+            return []
+        self._host.disk.remove(source)
+        self._host.disk.open(source).close()
+        return [Mount(self._host.process, source, path)]
+
+    def _message_file(self, container: str) -> str:
+        return f"{directory_of(self._pod['metadata']['uid'])}/messages/{container}"
+
+    def read_message(self, container: str) -> str:
+        try:
+            return self._host.disk.read(self._message_file(container))[-_MESSAGE_BYTES_MAX:].decode(errors="replace")
+        except FileNotFoundError:
+            return ""
+        except OSError as error:
+            return f"cannot read the termination message: {error}"
 
     # --- tokens
 

@@ -8,7 +8,7 @@ import orjson
 
 from ha.kube.kinds import Object
 from ha.node.kubelet.config import Config, Daemon
-from ha.node.runtime import PodSandbox
+from ha.node.runtime import Container, PodSandbox
 
 CONFIG_VARIABLE = "HA_CONFIG"
 """The environment variable that holds a program's configuration, as JSON."""
@@ -53,6 +53,15 @@ def hooks_of(container: Object) -> list[Object]:
 def ephemeral_containers(pod: Object) -> list[Object]:
     """The containers that ``kubectl debug`` has added. They run once, and the pod does not depend on them."""
     return pod["spec"].get("ephemeralContainers") or []
+
+
+def should_restart(pod: Object, ended: Container) -> bool:
+    policy = pod["spec"].get("restartPolicy") or "Always"
+    if any(c["name"] == ended.name for c in ephemeral_containers(pod)):
+        return False
+    if (first := next((c for c in init_containers(pod) if c["name"] == ended.name), None)) is not None:
+        policy = "Always" if is_sidecar(first) else "OnFailure" if policy == "Always" else policy
+    return policy == "Always" or (policy == "OnFailure" and ended.exit_code != 0)
 
 
 def grace_period_s(pod: Object) -> float:

@@ -11,12 +11,17 @@ from dataclasses import dataclass
 
 from ha.kube.conditions import condition_status, with_condition
 from ha.kube.kinds import Object
-from ha.kube.meta import timestamp
+from ha.kube.meta import parse_time, timestamp
 from ha.node.kubelet.pods import containers, ephemeral_containers, init_containers, is_sidecar
 from ha.node.runtime import Container
 
 STATUS_LISTS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 """The fields with the statuses of containers."""
+EXPIRED = {
+    "phase": "Failed",
+    "reason": "DeadlineExceeded",
+    "message": "Pod was active on the node longer than the specified deadline",
+}
 _OWNED = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
 
 
@@ -87,6 +92,14 @@ def pod_status(
         ),
         "qosClass": before.get("qosClass") or "BestEffort",
     }
+
+
+def active_left_s(pod: Object, status: Object, wall_s: float) -> float:
+    """Return what remains of ``activeDeadlineSeconds``."""
+    limit_s, started = pod["spec"].get("activeDeadlineSeconds"), status.get("startTime")
+    if limit_s is None:
+        return float("inf")
+    return float(limit_s) - (wall_s - parse_time(started) if started else 0.0)
 
 
 def is_initialized(container: Object, view: ContainerView, status: Object) -> bool:

@@ -11,7 +11,6 @@ deletion.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import partial
 from typing import Literal
 
@@ -23,13 +22,13 @@ from ha.http import HttpError
 from ha.kube.errors import ApiError
 from ha.kube.events import EventRecorder
 from ha.kube.kinds import POD, Object
-from ha.kube.meta import object_key, parse_time
+from ha.kube.meta import object_key
 from ha.kube.workqueue import Key
 from ha.node.container.programs import is_stand_in
 from ha.node.images import UnknownImageError, command_line
-from ha.node.kubelet.backoff import RestartBackoff
 from ha.node.kubelet.config import Config
 from ha.node.kubelet.container_handlers import HandlerError, parse_handler
+from ha.node.kubelet.container_state import ContainerState, RestartBackoff
 from ha.node.kubelet.inputs import (
     CreateToken,
     FindClaim,
@@ -55,13 +54,14 @@ from ha.node.kubelet.pods import (
     is_sidecar,
     process_of,
     sandbox_of,
+    should_restart,
 )
 from ha.node.kubelet.probes import ProbeResults, initial_results, run_probes
 from ha.node.kubelet.service_names import ServiceNames
-from ha.node.kubelet.status import ContainerView, is_initialized, pod_status, restart_count
+from ha.node.kubelet.status import EXPIRED, ContainerView, active_left_s, is_initialized, pod_status, restart_count
 from ha.node.kubelet.status_manager import StatusManager
 from ha.node.runtime import Container, ContainerConfig, ContainerStartError, ProcessRuntime
-from ha.world import Host, Mount
+from ha.world import Host
 
 NO_COMMANDS = (
     "this insecure cluster runs no commands, because other users of this machine can use its real etcd or HAProxy; "
@@ -69,34 +69,8 @@ NO_COMMANDS = (
 )
 _CONTAINER = "ha.node.container:serve"
 _TOKEN_CHECK_S = 30.0
-_EXPIRED = {
-    "phase": "Failed",
-    "reason": "DeadlineExceeded",
-    "message": "Pod was active on the node longer than the specified deadline",
-}
-_MESSAGE_BYTES_MAX = 4096
 _START_RETRY_S = 1.0
 """Minimum delay before a container that failed to start is tried again."""
-
-
-@dataclass(slots=True)
-class _ContainerState:
-    """The state of one container, across its attempts."""
-
-    backoff: RestartBackoff
-    first_attempt: int
-    start_error: tuple[str, str] | None = None
-    """Reason and message of the last start, if it failed."""
-    retry_at_s: float = 0.0
-    probed_id: str = ""
-    probe_results: ProbeResults | None = None
-    probe_scope: trio.CancelScope | None = None
-    awaits_hook: bool = False
-    """Whether the hook ``postStart`` must run for this attempt."""
-    image: str = ""
-    """The image with which this kubelet has started the last attempt."""
-    message: str = ""
-    """The last termination message."""
 
 
 class PodWorker:
@@ -134,7 +108,7 @@ class PodWorker:
         self._config = config
         self._confirm_deletion = False
         self._is_expired = False
-        self._states: dict[str, _ContainerState] = {}
+        self._states: dict[str, ContainerState] = {}
         self._changed = trio.Event()
         self._last_status: Object = pod.get("status") or {}
 
@@ -193,7 +167,7 @@ class PodWorker:
             pod_ip=self._runtime.pod_sandbox_ip(self.uid),
             wall_s=self._host.wall_clock(),
             stopping=self.stopping or self._is_expired,
-        ) | (_EXPIRED if self._is_expired else {})
+        ) | (EXPIRED if self._is_expired else {})
         return self._last_status
 
     def _report_status(self) -> None:
@@ -207,7 +181,7 @@ class PodWorker:
         """Act on every container. Returns the latest time of the next sync."""
         if self._last_status.get("phase") in ("Succeeded", "Failed"):
             return float("inf")  # finished, perhaps before this kubelet started
-        if (left_s := self._active_left_s()) <= 0:
+        if (left_s := active_left_s(self.pod, self._last_status, self._host.wall_clock())) <= 0:
             await self._stop_containers()
             self._is_expired = True
             self._report_status()
@@ -226,13 +200,6 @@ class PodWorker:
             await self._stop_all(sidecars, trio.current_time() + grace_period_s(self.pod))
         self._report_status()
         return next_sync_s
-
-    def _active_left_s(self) -> float:
-        """Return what remains of ``activeDeadlineSeconds``."""
-        limit_s, started = self.pod["spec"].get("activeDeadlineSeconds"), self._last_status.get("startTime")
-        if limit_s is None:
-            return float("inf")
-        return float(limit_s) - (self._host.wall_clock() - parse_time(started) if started else 0.0)
 
     def _due_containers(self) -> list[Object]:
         """The containers that run now, or that start next."""
@@ -263,15 +230,15 @@ class PodWorker:
     def _has_completed(self) -> bool:
         """Whether all containers except sidecars have ended and will not restart."""
         last = [self._last_attempts(c["name"])[0] for c in containers(self.pod)]
-        return all(c is not None and c.state == "exited" and not self._should_restart(c) for c in last)
+        return all(c is not None and c.state == "exited" and not should_restart(self.pod, c) for c in last)
 
-    def _new_state(self, name: str) -> _ContainerState:
+    def _new_state(self, name: str) -> ContainerState:
         backoff = RestartBackoff(self._config.container_backoff_s, self._config.container_backoff_max_s)
         restarts = restart_count(self._last_status, name)
-        return _ContainerState(backoff, first_attempt=0 if restarts is None else restarts + 1)
+        return ContainerState(backoff, first_attempt=0 if restarts is None else restarts + 1)
 
     async def _sync_running(
-        self, container: Object, state: _ContainerState, current: Container, nursery: trio.Nursery
+        self, container: Object, state: ContainerState, current: Container, nursery: trio.Nursery
     ) -> None:
         """Probe a running container. Stop it when its liveness probe failed or its image changed."""
         if state.probed_id != current.id:
@@ -292,14 +259,14 @@ class PodWorker:
             self.wake()
 
     async def _sync_stopped(
-        self, container: Object, state: _ContainerState, current: Container | None, nursery: trio.Nursery
+        self, container: Object, state: ContainerState, current: Container | None, nursery: trio.Nursery
     ) -> float:
         """Start a container if it is due. Returns when to sync again: infinity if it needs no further start."""
         self._stop_probes(state)
         due_s = state.retry_at_s
         if current is not None:
-            state.message = self._read_message(current.name)
-            if not self._should_restart(current):
+            state.message = self._inputs().read_message(current.name)
+            if not should_restart(self.pod, current):
                 return float("inf")
             if state.backoff.record_exit(current.id, current.finished_s - current.started_s) and state.backoff.delay_s:
                 self._warn("BackOff", f"Back-off restarting failed container {container['name']}")
@@ -315,7 +282,7 @@ class PodWorker:
             return float("inf")
         return trio.current_time()
 
-    async def _start(self, container: Object, state: _ContainerState, attempt: int) -> bool:
+    async def _start(self, container: Object, state: ContainerState, attempt: int) -> bool:
         """Start a container. Returns whether it started."""
         try:
             process = process_of(self.pod, container, is_static=self.is_static)
@@ -369,7 +336,7 @@ class PodWorker:
             argv=[expand(word, environment) for word in argv],
             environment=environment,
             directory=container.get("workingDir") or "/",
-            mounts=[*mounts, *self._mount_message(container, mounts)],
+            mounts=[*mounts, *inputs.mount_message(container, mounts)],
             stdin=bool(container.get("stdin")),
             terminal=bool(container.get("tty")),
         )
@@ -390,27 +357,7 @@ class PodWorker:
                 self._host.log("volumes not updated, retrying", pod=self.pod["metadata"]["name"], error=str(error))
             await trio.sleep(_TOKEN_CHECK_S if only_tokens else self._config.node_status_update_s)
 
-    def _mount_message(self, container: Object, volumes: list[Mount]) -> list[Mount]:
-        """Create the empty file for the termination message, unless a volume covers its path. Raises OSError."""
-        path, source = container.get("terminationMessagePath"), self._message_file(container["name"])
-        if not path or any(path.startswith(f"{volume.path.rstrip('/')}/") for volume in volumes):
-            return []
-        self._host.disk.remove(source)
-        self._host.disk.open(source).close()
-        return [Mount(self._host.process, source, path)]
-
-    def _message_file(self, container: str) -> str:
-        return f"{directory_of(self.uid)}/messages/{container}"
-
-    def _read_message(self, container: str) -> str:
-        try:
-            return self._host.disk.read(self._message_file(container))[-_MESSAGE_BYTES_MAX:].decode(errors="replace")
-        except FileNotFoundError:
-            return ""
-        except OSError as error:
-            return f"cannot read the termination message: {error}"
-
-    def _start_failed(self, state: _ContainerState, reason: str, message: str) -> bool:
+    def _start_failed(self, state: ContainerState, reason: str, message: str) -> bool:
         if state.start_error != (reason, message):
             self._warn("Failed", f"{reason}: {message}")
         state.start_error = reason, message
@@ -441,7 +388,7 @@ class PodWorker:
         self,
         container: Object,
         current: Container,
-        state: _ContainerState,
+        state: ContainerState,
         results: ProbeResults,
         scope: trio.CancelScope,
     ) -> None:
@@ -473,7 +420,7 @@ class PodWorker:
             return False
         return True
 
-    def _stop_probes(self, state: _ContainerState) -> None:
+    def _stop_probes(self, state: ContainerState) -> None:
         if state.probe_scope is not None:
             state.probe_scope.cancel()
         state.probe_scope, state.probe_results, state.probed_id = None, None, ""
@@ -526,11 +473,11 @@ class PodWorker:
             return state.start_error[0]
         return "PodInitializing" if self._pending_init_container() is not None else "ContainerCreating"
 
-    def _waiting_reason(self, state: _ContainerState, current: Container | None, name: str) -> tuple[str, str] | None:
+    def _waiting_reason(self, state: ContainerState, current: Container | None, name: str) -> tuple[str, str] | None:
         """Reason and message of a container that waits for its next start. None: it does not wait."""
         if state.start_error is not None:
             return state.start_error
-        if self.stopping or self._is_expired or current is None or not self._should_restart(current):
+        if self.stopping or self._is_expired or current is None or not should_restart(self.pod, current):
             return None
         pod = self.pod["metadata"]["name"]
         return (
@@ -545,11 +492,3 @@ class PodWorker:
         """The last attempt of a container, and the one before."""
         found = self._attempts(name)
         return (found[-1] if found else None), (found[-2] if len(found) > 1 else None)
-
-    def _should_restart(self, ended: Container) -> bool:
-        policy = self.pod["spec"].get("restartPolicy") or "Always"
-        if any(c["name"] == ended.name for c in ephemeral_containers(self.pod)):
-            return False
-        if (first := next((c for c in init_containers(self.pod) if c["name"] == ended.name), None)) is not None:
-            policy = "Always" if is_sidecar(first) else "OnFailure" if policy == "Always" else policy
-        return policy == "Always" or (policy == "OnFailure" and ended.exit_code != 0)

@@ -1,8 +1,12 @@
-"""The delay before a container restarts. Pure."""
+"""What a pod worker remembers about a container from one attempt to the next."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+
+import trio
+
+from ha.node.kubelet.probes import ProbeResults
 
 
 @dataclass(slots=True)
@@ -31,3 +35,23 @@ class RestartBackoff:
         self.delay_s = 0.0 if self._restarts == 0 else min(self.base_s * 2.0**exponent, self.max_s)
         self._restarts += 1
         return True
+
+
+@dataclass(slots=True)
+class ContainerState:
+    """The state of one container, across its attempts."""
+
+    backoff: RestartBackoff
+    first_attempt: int
+    start_error: tuple[str, str] | None = None
+    """Reason and message of the last start, if it failed."""
+    retry_at_s: float = 0.0
+    probed_id: str = ""
+    probe_results: ProbeResults | None = None
+    probe_scope: trio.CancelScope | None = None
+    awaits_hook: bool = False
+    """Whether the hook ``postStart`` must run for this attempt."""
+    image: str = ""
+    """The image with which this kubelet has started the last attempt."""
+    message: str = ""
+    """The last termination message."""
