@@ -27,11 +27,10 @@ class _Traffic:
 async def forward(request: Request, target: str, server: Stream, net: Network) -> Tunnel:
     """Send a request without a body to `server`, which belongs to the tunnel from then on. Raises BrokenResourceError.
 
-    Without an upgrade, the connection ends with the response.
+    Unless the server accepts an upgrade, the connection ends with the response.
     """
     headers = {name: value for name, value in request.headers.items() if name not in _DROPPED}
-    if "upgrade" not in headers:
-        headers["connection"] = "close"
+    headers["connection"] = "Upgrade, close" if "upgrade" in headers else "close"
     headers["content-length"] = "0"
     try:
         await server.send_all(f"{request.method} {target} HTTP/1.1\r\n{encode_headers(headers)}\r\n".encode("latin-1"))

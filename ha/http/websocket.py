@@ -36,7 +36,7 @@ async def accept_websocket(request: Request, protocol: str, stream: Stream, rece
         "connection": "Upgrade",
         "upgrade": "websocket",
         "sec-websocket-accept": b64encode(digest).decode(),
-        "sec-websocket-protocol": protocol,
+        **({"sec-websocket-protocol": protocol} if protocol else {}),
     }
     await stream.send_all(encode_switch(headers))
     return WebSocket(stream, received)

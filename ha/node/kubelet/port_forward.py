@@ -2,33 +2,56 @@
 
 The client speaks SPDY, since kubectl 1.31 inside a WebSocket. For each connection it opens two streams with the same
 request id: one for data and one for an error message. Upstream: k8s.io/client-go/tools/portforward.
+
+Clients in Python use a plain WebSocket with one connection to each port of the parameter ``ports``. The first byte of a
+message is its channel: data and errors of the first port, then of the second. Each channel begins with its port.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
+from contextlib import AsyncExitStack, suppress
 
 import trio
 
 from ha.http import Request
 from ha.http.spdy import SpdyError, SpdySession, SpdyStream, accept_spdy, offered_spdy_protocols
-from ha.http.websocket import WebSocketError, accept_websocket, offered_protocols
+from ha.http.websocket import WebSocket, WebSocketError, accept_websocket, offered_protocols
 from ha.world import Address, Network, Stream
 
 _PROTOCOL = "portforward.k8s.io"
 _TUNNEL = "SPDY/3.1+portforward.k8s.io"
+_CHANNELS = ("v4.channel.k8s.io", "")
+_PORTS = re.compile(r"[0-9]{1,5}(,[0-9]{1,5}){0,127}")
 _DIAL_TIMEOUT_S = 10.0
 
 
 def is_supported(request: Request) -> bool:
     """Whether a client speaks one of the protocols."""
-    return _TUNNEL in offered_protocols(request) or _PROTOCOL in offered_spdy_protocols(request)
+    return (
+        _TUNNEL in offered_protocols(request) or _PROTOCOL in offered_spdy_protocols(request) or bool(_ports(request))
+    )
+
+
+def _ports(request: Request) -> list[int]:
+    """The ports that a client with a plain WebSocket requests. Empty for other clients and invalid ports."""
+    text = request.query.get("ports", "")
+    if not _PORTS.fullmatch(text) or set(_CHANNELS).isdisjoint(offered_protocols(request)):
+        return []
+    ports = [int(port) for port in text.split(",")]
+    return ports if max(ports) < 65536 else []
 
 
 async def forward_ports(
     request: Request, net: Network, ip: str, log: Callable[..., None], stream: Stream, received: bytes
 ) -> None:
     """Serve one client until it disconnects. `ip` is the pod's address. Raises BrokenResourceError."""
+    if ports := _ports(request):
+        protocol = next(name for name in _CHANNELS if name in offered_protocols(request))
+        socket = await accept_websocket(request, protocol, stream, received)
+        await _serve_channels(socket, net, [Address(ip, port) for port in ports], log)
+        return
     if _TUNNEL in offered_protocols(request):
         session = SpdySession(await accept_websocket(request, _TUNNEL, stream, received))
     else:
@@ -42,6 +65,44 @@ async def forward_ports(
         except trio.BrokenResourceError:
             pass  # the client disconnected
         nursery.cancel_scope.cancel()
+
+
+async def _serve_channels(socket: WebSocket, net: Network, targets: list[Address], log: Callable[..., None]) -> None:
+    """Relay until the pod has closed every connection, or the client disconnects."""
+    servers: dict[bytes, Stream] = {}  # by channel
+    async with AsyncExitStack() as stack:
+        for i, target in enumerate(targets):
+            data, error = bytes([2 * i]), bytes([2 * i + 1])
+            for channel in (data, error):
+                await socket.send(channel + target.port.to_bytes(2, "little"))
+            try:
+                with trio.fail_after(_DIAL_TIMEOUT_S):
+                    servers[data] = await stack.enter_async_context(await net.dial(target))
+            except (OSError, trio.TooSlowError) as failure:
+                await socket.send(error + f"cannot connect to port {target.port} of the pod: {failure!r}".encode())
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_send_responses, socket, servers)
+            try:
+                while (message := await socket.receive()) is not None:
+                    if (server := servers.get(message[:1])) is not None:
+                        with suppress(trio.BrokenResourceError):  # the other ports go on
+                            await server.send_all(message[1:])
+            except (WebSocketError, trio.BrokenResourceError) as failure:
+                log("port-forward failed", error=str(failure))
+            nursery.cancel_scope.cancel()
+
+
+async def _send_responses(socket: WebSocket, servers: dict[bytes, Stream]) -> None:
+    async def send(channel: bytes) -> None:
+        with suppress(trio.BrokenResourceError):  # reset by the pod, or the client disconnected
+            async for data in servers[channel]:
+                await socket.send(channel + data)
+
+    async with trio.open_nursery() as nursery:
+        for channel in servers:
+            nursery.start_soon(send, channel)
+    with suppress(trio.BrokenResourceError):
+        await socket.close()
 
 
 async def _accept(session: SpdySession, net: Network, ip: str, nursery: trio.Nursery) -> None:

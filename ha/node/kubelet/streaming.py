@@ -71,7 +71,7 @@ class StreamingServer:
         if not ip:
             raise errors.bad_request(f"pod {worker.key[1]} has no IP address yet")
         if not port_forward.is_supported(request):
-            raise errors.bad_request("port-forward needs SPDY/3.1, directly or in a WebSocket")
+            raise errors.bad_request("port-forward needs SPDY/3.1, or a WebSocket and the parameter ports")
         return Tunnel(partial(port_forward.forward_ports, request, self._host.net, ip, self._host.log))
 
     def _logs(self, request: Request, worker: PodWorker, name: str) -> StreamingResponse:
@@ -95,7 +95,7 @@ class StreamingServer:
             start=shown.log_start,
             end=lambda: self._log_end(shown),
             options=options,
-            is_component=worker.is_static,
+            is_component=shown.process == name,
         )
         return StreamingResponse(200, source, "text/plain")
 
