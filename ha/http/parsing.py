@@ -58,7 +58,9 @@ def _is_same_origin(origin: str, host: str) -> bool:
     address or localhost, because a foreign page can let its own name point to this machine (DNS rebinding).
     """
     name = host.rpartition(":")[0] or host
-    return origin == f"http://{host}" and (name == "localhost" or name.replace(".", "").isdecimal())
+    return origin in (f"http://{host}", f"https://{host}") and (
+        name == "localhost" or name.replace(".", "").isdecimal()
+    )
 
 
 class RequestReader:

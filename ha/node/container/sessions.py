@@ -20,7 +20,7 @@ from ha.node.container.channels import Channels, Output, is_supported, open_chan
 from ha.node.container.output import DRAIN_S, receive
 from ha.world import Command, Container, Stream
 
-_TRUE = ("1", "true")
+_TRUE = ("1", "true", "True")
 _DETACH_TIMEOUT_S = 10.0
 _EARLY_OUTPUT_BYTES_MAX = 1024 * 1024
 _RESULT_BYTES_MAX = 10 * 1024

@@ -37,8 +37,8 @@ def parse_log_options(query: Mapping[str, str], now_s: float) -> LogOptions:
     elif seconds := query.get("sinceSeconds"):
         since = timestamp(now_s - _positive(seconds))
     return LogOptions(
-        follow=query.get("follow") in ("true", "1"),
-        timestamps=query.get("timestamps") in ("true", "1"),
+        follow=query.get("follow") in ("true", "True", "1"),
+        timestamps=query.get("timestamps") in ("true", "True", "1"),
         tail=_positive(query["tailLines"]) if query.get("tailLines") else None,
         since=since,
         limit_bytes=_positive(query["limitBytes"]) if query.get("limitBytes") else None,

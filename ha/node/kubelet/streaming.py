@@ -81,7 +81,7 @@ class StreamingServer:
         except ValueError as error:
             raise errors.bad_request(f"invalid log options: {error}") from error
         attempts = [c for c in self._runtime.list_containers(worker.uid) if c.name == name]
-        if query.get("previous") in ("true", "1"):
+        if query.get("previous") in ("true", "True", "1"):
             attempts = attempts[:-1]
             missing = f'previous terminated container "{name}" in pod "{worker.key[1]}" not found'
         else:
