@@ -15,6 +15,8 @@ from ha.world import Stream
 _GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 _CONTINUATION, _TEXT, _BINARY, _CLOSE, _PING, _PONG = 0, 1, 2, 8, 9, 10
 _MAX_MESSAGE_BYTES = 32 << 20
+_SEND_BYTES = 32 * 1024
+"""Some clients reject messages above 64 KiB."""
 _RECEIVE_BYTES = 64 * 1024
 
 
@@ -73,6 +75,11 @@ class WebSocket:
     async def send(self, message: bytes) -> None:
         """Send a message. Raises BrokenResourceError."""
         await self._send_frame(_BINARY, message)
+
+    async def send_on(self, channel: bytes, data: bytes) -> None:
+        """Send data in messages that begin with `channel`. Raises BrokenResourceError."""
+        for start in range(0, len(data), _SEND_BYTES):
+            await self.send(channel + data[start : start + _SEND_BYTES])
 
     async def close(self) -> None:
         """Send the end. The client then closes the connection."""

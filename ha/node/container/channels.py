@@ -105,7 +105,7 @@ class _WebSocketChannels:
         return None
 
     async def send(self, output: Output, data: bytes) -> None:
-        await self._socket.send(_NUMBERS[output] + data)
+        await self._socket.send_on(_NUMBERS[output], data)
 
 
 async def _open_streams(session: SpdySession, names: Collection[str]) -> dict[str, SpdyStream]:

@@ -96,7 +96,7 @@ async def _send_responses(socket: WebSocket, servers: dict[bytes, Stream]) -> No
     async def send(channel: bytes) -> None:
         with suppress(trio.BrokenResourceError):  # reset by the pod, or the client disconnected
             async for data in servers[channel]:
-                await socket.send(channel + data)
+                await socket.send_on(channel, bytes(data))
 
     async with trio.open_nursery() as nursery:
         for channel in servers:
