@@ -14,6 +14,7 @@ import trio
 
 from ha import http
 from ha.node.container.output import write
+from ha.spec.durations import parse_duration
 from ha.world import Container, Host
 
 _HTML = "/usr/share/nginx/html"
@@ -102,7 +103,7 @@ async def _read_page(container: Container, request: http.Request) -> http.Respon
 
 
 async def _agnhost(context: Context, arguments: Sequence[str]) -> int:
-    """The subcommands pause, serve-hostname and netexec of registry.k8s.io/e2e-test-images/agnhost."""
+    """The most used subcommands of registry.k8s.io/e2e-test-images/agnhost."""
     name = arguments[0] if arguments else "pause"
     options = _parse_options(arguments[1:])
     match name:
@@ -111,11 +112,25 @@ async def _agnhost(context: Context, arguments: Sequence[str]) -> int:
             return await _pause(context, ())
         case "serve-hostname":
             return await _serve_http(context, options.get("port", "9376"), _answer_hostname)
+        case "logs-generator":
+            return await _generate_logs(context, options.get("log-lines-total", ""), options.get("run-duration", ""))
         case "netexec":
             return await _serve_http(context, options.get("http-port", "8080"), _answer_netexec)
-    problem = f"unknown command {name!r} for agnhost; available: netexec, pause, serve-hostname"
+    problem = f"unknown command {name!r} for agnhost; available: logs-generator, netexec, pause, serve-hostname"
     write(problem, "stderr", context.host.log)
     return 1
+
+
+async def _generate_logs(context: Context, lines: str, duration: str) -> int:
+    try:
+        pause_s = parse_duration(duration) / int(lines)
+    except (ValueError, ZeroDivisionError):
+        write("usage: logs-generator --log-lines-total 100 --run-duration 20s", "stderr", context.host.log)
+        return 1
+    for number in range(int(lines)):
+        write(f"{number} GET /api/v1/namespaces/kube-system/pods/{context.host_name} 200", "stdout", context.host.log)
+        await trio.sleep(pause_s)
+    return 0
 
 
 def _parse_options(arguments: Sequence[str]) -> dict[str, str]:

@@ -211,3 +211,12 @@ async def test_a_pod_is_ready_only_when_its_gates_are_open(cluster: Cluster) -> 
     cluster.api.put(POD, {**found, "status": {**found["status"], "conditions": opened}})
     await trio.sleep(1)
     assert conditions(cluster.pod("web"))["Ready"] == "True"
+
+
+async def test_agnhost_generates_logs_for_a_duration(cluster: Cluster) -> None:
+    await cluster.boot("n1")
+    args = ["logs-generator", "--log-lines-total", "5", "--run-duration=10s"]
+    cluster.add_pod("job", containers=[{"name": "c", "image": "agnhost", "args": args}], restartPolicy="Never")
+    for phase in ("Running", "Succeeded"):
+        await trio.sleep(8)
+        assert cluster.pod("job")["status"]["phase"] == phase
