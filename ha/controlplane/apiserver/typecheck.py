@@ -47,6 +47,7 @@ _SCALARS: dict[str, Schema] = {
     MICRO_TIME: {"type": "string", "format": "date-time", "pattern": _TIME_PATTERN % r"\.[0-9]{6}"},
 }
 """What upstream's decoders of these types accept. Its schemas call all of them strings."""
+_WITH_DATA = ("io.k8s.api.core.v1.ConfigMap", "io.k8s.api.core.v1.Secret")
 _INT32 = {"minimum": -(2**31), "maximum": 2**31 - 1}
 _FORMATS: dict[str, Schema] = {
     "int32": {"type": "integer", **_INT32},
@@ -87,6 +88,10 @@ def _decode(definition: str, value: Object) -> tuple[Object, list[str]]:
     if validator.is_valid(value):
         return value, []
     obj: Object = prune(value)
+    if definition in _WITH_DATA:  # in a map of strings, null is an empty string
+        for name in ("data", "stringData"):
+            if isinstance(value.get(name), dict):
+                obj[name] = {key: "" if text is None else text for key, text in value[name].items()}
     unknown: list[str] = []
     for error in sorted(validator.iter_errors(obj), key=_order):
         path = error.instance_path
