@@ -16,6 +16,7 @@ import os
 import select
 import socket
 from collections.abc import Callable
+from contextlib import suppress
 from typing import NoReturn
 
 import trio
@@ -23,6 +24,7 @@ import trio
 from ha.world import Address, Stream
 from ha.world.real import socket_copy
 
+_ACCEPTS_PER_PASS = 64
 _RECEIVE_BYTES = 64 * 1024
 _NOTSENT_LOWAT_BYTES = 16 * 1024
 """As in trio."""
@@ -247,12 +249,13 @@ class SocketListener(trio.abc.Listener[Stream]):
     ) -> None:
         """`open_stream` returns the stream of a connection from this address. None: close the connection."""
         self.socket, self._open_stream = sock, open_stream
+        self._accepted = 0
 
     async def accept(self) -> Stream:
         """Also raises OSError, when the machine lacks descriptors or memory."""
         while True:
             try:
-                sock, dialler = await self.socket.accept()
+                sock, dialler = await self._accept()
             except ConnectionError:
                 continue  # the connection broke in the backlog
             except OSError as error:
@@ -263,6 +266,20 @@ class SocketListener(trio.abc.Listener[Stream]):
             if stream is not None:
                 return stream
             sock.close()
+
+    async def _accept(self) -> tuple[trio.socket.SocketType, tuple[str, int]]:
+        """Yield to other tasks only now and then while connections wait.
+
+        One connection per pass of the event loop is too few for a busy server. Its clients time out in the backlog and
+        dial again, so that it never recovers.
+        """
+        self._accepted += 1
+        if self._accepted % _ACCEPTS_PER_PASS:
+            await trio.lowlevel.checkpoint_if_cancelled()
+            with suppress(BlockingIOError):
+                sock, dialler = self.socket._sock.accept()  # type: ignore[attr-defined]  # noqa: SLF001  (trio's always yields)
+                return trio.socket.from_stdlib_socket(sock), dialler
+        return await self.socket.accept()
 
     async def aclose(self) -> None:
         self.socket.close()
