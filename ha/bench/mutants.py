@@ -2,7 +2,8 @@
 
 Each search is ``ha fuzz --mutant NAME`` on one core: it runs one seed after the other until a checker finds a
 violation. Its time is processor time, so that parallel searches do not slow each other down. The time of a
-search that finds nothing is over the limit, and counts like any other.
+search that finds nothing is over the limit, and counts like any other. The seeds of a successful search run a second
+time without branching, which gives the same results.
 """
 
 from __future__ import annotations
@@ -12,14 +13,12 @@ from collections.abc import Iterator
 from itertools import count
 from multiprocessing import get_context
 from statistics import median
-from time import process_time  # noqa: TID251  (real time is what is measured)
 from typing import cast, get_args
 
 import msgspec
 
 from ha.bench.measure import Measure, Measured, Session, row
-from ha.fuzz import tasks
-from ha.fuzz.tasks import Space
+from ha.fuzz.tasks import Space, past_of
 from ha.history.benchmark import FigureTable
 from ha.spec import MutantName, Mutants
 
@@ -43,22 +42,30 @@ class _Figures(msgspec.Struct, frozen=True):
     spent_s: float
     kinds: list[str]
     faults: int | None = None
+    unbranched_s: float = 0.0
+    """The time of the same seeds if each boots its own cluster."""
 
 
 def _search(task: _Task) -> tuple[_Task, _Figures]:
-    begun = process_time()
-    for tried, seed in enumerate(count(task.round * _SEEDS_APART), start=1):
-        judged = tasks.judge(task.space, seed)
-        spent_s = process_time() - begun
-        if judged.kind is not None and spent_s <= task.within_s:
-            faults = None
-            if task.shrink_s is not None:
-                shrunk = tasks.shrink(task.space, seed, judged.kind, task.shrink_s)
-                faults = len(shrunk.scenario.experiment.faults)
-            return task, _Figures(tried, spent_s, judged.kinds, faults)
-        if spent_s > task.within_s:
-            return task, _Figures(tried, spent_s, [])
-    raise AssertionError("seeds are infinite")
+    from ha.fuzz import trial  # noqa: PLC0415  (slow to import, and only workers need it)
+
+    first, begun_s = task.round * _SEEDS_APART, trial.end_past()
+    for seed in count(first):
+        judged = trial.judge(task.space, seed)
+        if judged.kind is not None or past_of(seed + 1) != past_of(seed):
+            spent_s = trial.end_past() - begun_s
+            if judged.kind is not None or spent_s > task.within_s:
+                break
+    seeds = range(first, seed + 1)
+    if judged.kind is None or spent_s > task.within_s:
+        return task, _Figures(len(seeds), spent_s, [])
+    for again in seeds:
+        trial.judge_from_boot(task.space, again)
+    unbranched_s = trial.end_past() - begun_s - spent_s
+    faults = None
+    if task.shrink_s is not None:
+        faults = len(trial.shrink(task.space, seed, judged.kind, task.shrink_s).scenario.experiment.faults)
+    return task, _Figures(len(seeds), spent_s, judged.kinds, faults, unbranched_s)
 
 
 def _run(spec: Mutants, session: Session[_Figures]) -> None:
@@ -108,13 +115,14 @@ def _scoreboard(found: dict[str, list[_Figures]]) -> FigureTable:
                 f"{len(successes)} of {len(rounds)}",
                 median(one.seeds for one in successes) if successes else None,
                 round(median(one.spent_s for one in successes), 1) if successes else None,
+                round(median(one.unbranched_s for one in successes), 1) if successes else None,
                 faults,
             ]
         )
     return FigureTable(
         title="Scoreboard",
         note="Seeds and seconds of one core are medians over the rounds that found the bug.",
-        columns=["planted bug", "convicted by", "found", "seeds", "s", "faults when shrunk"],
+        columns=["planted bug", "convicted by", "found", "seeds", "s", "s without branching", "faults when shrunk"],
         figures_from=2,
         rows=rows,
     )

@@ -5,12 +5,14 @@ Results depend on the arguments only. The exception is how far shrinking gets wi
 
 from __future__ import annotations
 
+import os  # noqa: TID251  (processor time)
 import traceback
 from time import monotonic  # noqa: TID251  (the time limit of shrinking is real time)
 
 import msgspec
 
 from ha.experiment.branching import BranchingSimulator
+from ha.experiment.simulation import run_scenario
 from ha.fuzz import drawing
 from ha.fuzz.cases import cases
 from ha.fuzz.features import features
@@ -24,6 +26,18 @@ _WORST = "durability"
 
 def judge(space: Space, seed: int) -> Judged:
     return _judge(drawing.draw(cases(space, seed), seed), seed)
+
+
+def judge_from_boot(space: Space, seed: int) -> Judged:
+    """As `judge`, but simulate the past again instead of branching from it."""
+    return _judge(drawing.draw(cases(space, seed), seed), seed, branch=False)
+
+
+def end_past() -> float:
+    """End the process that keeps the last past. Return the processor seconds of this process and all its forks."""
+    _simulator.close()  # the time of a process counts for its parent only after its end
+    times = os.times()
+    return times.user + times.system + times.children_user + times.children_system
 
 
 def shrink(space: Space, seed: int, kind: str, limit_s: float) -> Shrunk:
@@ -49,10 +63,10 @@ def shrink(space: Space, seed: int, kind: str, limit_s: float) -> Shrunk:
     )
 
 
-def _judge(case: Scenario, seed: int) -> Judged:
+def _judge(case: Scenario, seed: int, *, branch: bool = True) -> Judged:
     try:
         assert case.seed is not None, "drawn"
-        run = _simulator.run(case, seed=case.seed)
+        run = _simulator.run(case, seed=case.seed) if branch else run_scenario(case, seed=case.seed)[0]
     except Exception as error:  # noqa: BLE001  (a defect of ours has a seed that repeats it)
         reason = "".join(traceback.format_exception_only(error)).strip()
         return Judged(seed=seed, verdict="defect", kinds=[type(error).__name__], reason=reason)

@@ -84,4 +84,6 @@ def test_the_scoreboard_lists_every_planted_bug(tmp_path: Path) -> None:
     (scores,) = result.tables
     assert [line[0] for line in scores.rows] == ["lost-compare", "stale-read"]
     assert scores.rows[0][1:3] == ["store-model", "1 of 1"]
+    branched_s, unbranched_s = (sum(float(line[column] or 0) for line in scores.rows) for column in (4, 5))
+    assert branched_s > unbranched_s / 2 > 0, "the time of forked processes counts"
     assert len(listener.steps) == 2
