@@ -15,6 +15,7 @@ What the cluster did:
 * `convergence`: all members hold the same data at the end. `watch_cache`: so do the caches of all API servers.
 * `takeovers`: no component takes over a Lease while its holder may still act.
 * `pods`: Pods are bound once, replaced if their node is lost, and complete at the end.
+* `routing`: traffic goes only to ready Pods, and to API servers that are up.
 * `exits`: no component ends without a fault that explains it.
 
 Measurements and verdicts:

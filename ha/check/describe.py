@@ -90,9 +90,9 @@ def _describe_request(request: StoreRequest) -> str:
     match request:
         case Range():
             kind = "serializable range" if request.serializable else "range"
-            return f"{kind} {_describe_keys(request)}" + (
-                f" at revision {request.revision}" if request.revision else ""
-            )
+            revision = f" at revision {request.revision}" if request.revision else ""
+            limit = f" with limit {request.limit}" if request.limit else ""
+            return f"{kind} {_describe_keys(request)}{revision}{limit}"
         case Put():
             lease = f" with lease {request.lease:x}" if request.lease else ""
             return f"put {request.key} = {_describe_value(request.value)}{lease}"

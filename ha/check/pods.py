@@ -1,6 +1,8 @@
 """Pods are bound once, run on one node, are replaced if their node is lost, and are complete at the end.
 
 * The node of a Pod never changes once it is set, and no Pod runs on two nodes.
+* A Pod is bound only to a node that has the processors for it. After a fault the scheduler may not know of a recent
+  binding, as upstream. From then on, only Pods count that were bound before this one was created.
 * Two Pods of one name never run at the same time. Only StatefulSets use a name again: it is the identity of a Pod.
 * If a node is killed or paused and stays not Ready, its Pods must run elsewhere in time. This is required only if
   nothing else can delay them: no other fault was in force, all other Nodes were Ready, and one of them accepts the
@@ -58,6 +60,7 @@ def violations(
     ordered = sorted(events, key=lambda event: event.at_s)
     return [
         *_rebound(ordered),
+        *_overcommitted(ordered, min((fault.injected_s for fault in faults), default=inf)),
         *_on_two_nodes(ordered),
         *_identities_run_twice(ordered),
         *_not_replaced(ordered, faults, nodes, eviction),
@@ -99,6 +102,24 @@ def _rebound(events: Sequence[Event]) -> Iterator[Violation]:
                 reason = f"Pod {event.namespace}/{event.name} was bound to {first.node} and then to {event.node}"
                 shown = f"seen at {first.at_s:.3f} s and at {event.at_s:.3f} s"
                 yield Violation(reason, [shown], at_s=event.at_s)
+
+
+def _overcommitted(events: Sequence[Event], first_fault_s: float) -> Iterator[Violation]:
+    allocatable_m = {event.node: event.cpu_m for event in events if isinstance(event, NodeCondition) and event.cpu_m}
+    created_s: dict[str, float] = {}
+    bound: dict[str, PodChange] = {}
+    for pod in (event for event in events if isinstance(event, PodChange) and event.cpu_m):
+        created_s.setdefault(pod.uid, pod.at_s)
+        if pod.deleted or pod.phase in ("Succeeded", "Failed"):
+            bound.pop(pod.uid, None)
+        elif pod.node and pod.uid not in bound and not pod.owner.startswith("Node/"):
+            known_until_s = inf if pod.at_s < first_fault_s else created_s[pod.uid]
+            others = [other for other in bound.values() if other.node == pod.node and other.at_s < known_until_s]
+            bound[pod.uid] = pod
+            if sum(one.cpu_m for one in (pod, *others)) > allocatable_m.get(pod.node, inf):
+                reason = f"Pod {pod.namespace}/{pod.name} was bound to {pod.node}, where it does not fit"
+                shown = [f"{one.name} requests {one.cpu_m}m of {allocatable_m[pod.node]}m" for one in (pod, *others)]
+                yield Violation(reason, shown, at_s=pod.at_s)
 
 
 def _on_two_nodes(events: Sequence[Event]) -> Iterator[Violation]:

@@ -202,9 +202,13 @@ class Facts:
         self, by: Operation, op: Range, answer: StoreAnswer, at: int, written: dict[str, str | None]
     ) -> None:
         found = {kv.key: kv for kv in answer.kvs}
-        if len(found) != answer.count or list(found) != sorted(found) or len(answer.kvs) != len(found):
+        expected = min(answer.count, op.limit or answer.count)
+        if len(found) != expected or list(found) != sorted(found) or len(answer.kvs) != len(found):
             self.report("the keys of a response do not match its count, or are not sorted", by)
-        for key in dict.fromkeys([*self.keys(op), *found]):
+        if answer.more != (answer.count > len(found)):
+            self.report(f"a response with {len(found)} of {answer.count} keys has more={answer.more}", by)
+        covered = Range(op.key, max(found)) if answer.more and found else op
+        for key in dict.fromkeys([*self.keys(covered), *found]):
             self._observe(by, key, found.get(key), at, written)
 
     def _observe(self, by: Operation, key: str, kv: Version | None, at: int, written: dict[str, str | None]) -> None:

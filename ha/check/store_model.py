@@ -8,6 +8,7 @@ The facts (`ha.check.store_facts`) are replayed in the order of revisions, key b
 * Version and create revision count the puts since the key was created. A key vanishes only if a client may have deleted
   it, or its lease may have ended.
 * A transaction takes the branch that its conditions select in the state before it.
+* A range with a limit returns the first keys, and counts all of them.
 * Real time: except for serializable reads, no response has a lower revision than an earlier response. Every change has
   a new revision.
 * A compacted revision itself stays readable. Lower ones do not, and neither can be compacted again.
@@ -43,6 +44,8 @@ def violations(facts: Facts, *, sole: bool) -> list[Violation]:
         request = request_of(operation)
         if isinstance(request, Txn):
             _check_branch(facts, operation, request, replays)
+        elif isinstance(request, Range) and request.limit:
+            _check_count(facts, operation, request, replays)
     return facts.violations
 
 
@@ -241,6 +244,17 @@ class _Replay:
 
     def _report(self, reason: str, *operations: Operation) -> None:
         self._facts.report(f"{self._key}: {reason}", *operations)
+
+
+def _check_count(facts: Facts, operation: Operation, request: Range, replays: Callable[[str], _Replay]) -> None:
+    answer = answer_of(operation)
+    if answer is None:
+        return
+    states = [replays(key).state_at(request.revision or answer.revision) for key in facts.keys(request)]
+    least = sum(state is not None and state.mod > 0 for state in states)
+    most = least + states.count(None)
+    if not least <= answer.count <= most:
+        facts.report(f"a range counted {answer.count} keys, but between {least} and {most} existed", operation)
 
 
 # ---- transactions

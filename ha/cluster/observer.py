@@ -8,6 +8,7 @@ reconnection late.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Literal
 
@@ -34,6 +35,7 @@ from ha.history import (
     NodeCondition,
     PodChange,
     ReadyChange,
+    StaleConnections,
 )
 from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
@@ -41,11 +43,14 @@ from ha.kube.conditions import condition_status
 from ha.kube.informer import Informer
 from ha.kube.kinds import LEASE, NODE, POD, Object
 from ha.kube.meta import controller_of, is_deleting
+from ha.kube.quantity import parse_quantity
 from ha.world import Address, Host
 
 _TIMEOUT_S = 0.25
 _DIGESTS_POLL_S = 1.0
 """Digests are polled less often, because members keep them for longer than that."""
+_CLOSE_POLLS = 3
+"""Polls within which the load balancer closes its connections to a backend that is down."""
 
 
 class BackendTracker:
@@ -167,14 +172,27 @@ class Observer:
         client = Client(self._host.net, address)
         is_haproxy = self._plan.topology.load_balancer.engine == "haproxy"
         tracker = BackendTracker()
+        polls: Counter[tuple[str, float]] = Counter()  # with open connections, by backend and time of its ejection
         while True:
             if is_haproxy:  # it records no transitions
                 changes = tracker.update(parse_statistics((await _get(client, STATISTICS)).decode()))
+            elif body := await _get(client, "/stats"):
+                statistics = msgspec.json.decode(body, type=Statistics)
+                backends = {name: BackendState(b.state == "up", b.reason) for name, b in statistics.backends.items()}
+                changes = tracker.update(backends, statistics.transitions)
+                self._report_stale_connections(statistics, polls)
             else:
-                changes = tracker.update(*await _balancer_statistics(client))
+                changes = iter(())
             for name, up, reason in changes:
                 self._emit(BackendChange(at_s=self._now_s(), backend=name, up=up, reason=reason))
             await self.pause()
+
+    def _report_stale_connections(self, statistics: Statistics, polls: Counter[tuple[str, float]]) -> None:
+        for name, backend in statistics.backends.items():
+            if backend.state == "down" and backend.last_check is not None and backend.sessions:
+                polls[name, backend.since] += 1
+                if polls[name, backend.since] == _CLOSE_POLLS:
+                    self._emit(StaleConnections(at_s=self._now_s(), backend=name, connections=backend.sessions))
 
     # --- watching
 
@@ -196,7 +214,8 @@ class Observer:
 
     def _node_changed(self, old: Object | None, new: Object | None) -> None:
         if new is not None and _ready(new) != (_ready(old) if old else None):
-            self._emit(NodeCondition(at_s=self._now_s(), node=new["metadata"]["name"], ready=_ready(new)))
+            cpu_m = _cpu_m(new.get("status", {}).get("allocatable"))
+            self._emit(NodeCondition(at_s=self._now_s(), node=new["metadata"]["name"], ready=_ready(new), cpu_m=cpu_m))
 
     def _pod_changed(self, old: Object | None, new: Object | None) -> None:
         pod = new or old
@@ -221,7 +240,12 @@ def _pod_event(pod: Object, at_s: float, *, deleted: bool) -> PodChange:
         owner=f"{owner['kind']}/{owner['name']}" if owner else "",
         deleted=deleted,
         evicted=is_deleting(pod) and condition_status(pod, "DisruptionTarget") == "True",
+        cpu_m=sum(_cpu_m(one.get("resources", {}).get("requests")) for one in pod["spec"].get("containers", [])),
     )
+
+
+def _cpu_m(resources: Object | None) -> int:
+    return int(parse_quantity(resources.get("cpu", 0)) * 1000) if resources else 0
 
 
 def _holder(lease: Object | None) -> str:
@@ -231,15 +255,6 @@ def _holder(lease: Object | None) -> str:
 def _ready(obj: Object) -> Literal["True", "False", "Unknown"]:
     status = condition_status(obj, "Ready")
     return "True" if status == "True" else "False" if status == "False" else "Unknown"
-
-
-async def _balancer_statistics(client: Client) -> tuple[dict[str, BackendState], list[Transition]]:
-    body = await _get(client, "/stats")
-    if not body:
-        return {}, []
-    statistics = msgspec.json.decode(body, type=Statistics)
-    backends = {name: BackendState(b.state == "up", b.reason) for name, b in statistics.backends.items()}
-    return backends, statistics.transitions
 
 
 async def _get(client: Client, path: str) -> bytes:

@@ -14,12 +14,22 @@ import trio
 from ha.cluster.plan import Plan
 from ha.cluster.view import View
 from ha.etcd.api import HashResult
-from ha.history import CacheSample, DeploymentSample, Event, MemberDigests, MemberHash, Operation, PodsRunning
+from ha.history import (
+    CacheSample,
+    DeploymentSample,
+    EndpointsSample,
+    Event,
+    MemberDigests,
+    MemberHash,
+    Operation,
+    PodsRunning,
+)
 from ha.http import HttpError
 from ha.kube.client import KubeClient
 from ha.kube.conditions import condition_status
 from ha.kube.errors import ApiError
-from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, NODE, POD, Object
+from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, ENDPOINT_SLICE, ENDPOINTS, NODE, POD, Object
+from ha.kube.meta import is_deleting, labels_of, name_of
 from ha.workload.configmaps import NAMESPACE
 from ha.world import Address, Host, World
 
@@ -59,6 +69,24 @@ class Inspection:
             if self._plan.endpoint is not None:
                 nursery.start_soon(self._deployments, self._plan.endpoint)
         await self._processes()
+
+    async def endpoints(self, service: str) -> None:
+        """Compare the endpoints of a Service with its ready Pods, whose label ``app`` is the name of the Service."""
+        assert self._plan.endpoint is not None, "a cluster with Services has an API"
+        limit_s = LIMIT_S + self._plan.topology.timings.container_backoff_max
+        client = KubeClient(self._host.net, self._plan.endpoint, user_agent="ha-run", timeout_s=_TIMEOUT_S)
+
+        async def sample() -> _Sample:
+            try:
+                found = await _sample_endpoints(client, service, self._now_s())
+            except (HttpError, ApiError):
+                return limit_s, []  # without a sample the run is inconclusive
+            return 0.0 if all(one.listed == one.ready for one in found) else limit_s, [*found]
+
+        try:
+            await self._until(sample)
+        finally:
+            await client.aclose()
 
     async def _members(self) -> None:
         view = View(self._host, self._plan)
@@ -164,6 +192,31 @@ class Inspection:
             period_s = min(2 * period_s, _PERIOD_MAX_S)
         for event in events:
             self._emit(event)
+
+
+async def _sample_endpoints(client: KubeClient, service: str, at_s: float) -> list[EndpointsSample]:
+    """Raises HttpError and ApiError."""
+    ready = sorted(
+        name_of(pod)
+        for pod in (await client.list(POD, NAMESPACE)).items
+        if labels_of(pod).get("app") == service and condition_status(pod, "Ready") == "True" and not is_deleting(pod)
+    )
+    in_endpoints = sorted(
+        address["targetRef"]["name"]
+        for subset in (await client.get(ENDPOINTS, service, NAMESPACE)).get("subsets") or []
+        for address in subset.get("addresses") or []
+    )
+    in_slices = sorted(
+        endpoint["targetRef"]["name"]
+        for slice_ in (await client.list(ENDPOINT_SLICE, NAMESPACE)).items
+        if labels_of(slice_).get("kubernetes.io/service-name") == service
+        for endpoint in slice_.get("endpoints") or []
+        if endpoint["conditions"]["ready"]
+    )
+    return [
+        EndpointsSample(at_s=at_s, service=service, resource="Endpoints", listed=in_endpoints, ready=ready),
+        EndpointsSample(at_s=at_s, service=service, resource="EndpointSlices", listed=in_slices, ready=ready),
+    ]
 
 
 async def _revision(client: KubeClient, name: str) -> int:

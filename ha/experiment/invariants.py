@@ -17,6 +17,7 @@ from ha.check import (
     leases,
     locks,
     pods,
+    routing,
     store_model,
     takeovers,
     watch_cache,
@@ -26,7 +27,7 @@ from ha.check.store_facts import Facts
 from ha.check.violation import Violation
 from ha.experiment.recording import Recording
 from ha.experiment.run import Observed
-from ha.history import Event, PodChange, PodRun
+from ha.history import EndpointsSample, Event, PodChange, PodRun
 from ha.history.result import Claim, FaultRecord, NodeRecord
 from ha.spec import Checker, Scenario, Timings
 
@@ -64,6 +65,7 @@ def invariants(
     findings += _members(observed, events)
     if observed.plan.api_servers:
         findings += _control_plane(scenario, observed, recording, faults)
+        findings += _routing(scenario, observed, events)
     claims, explanation = [_recovered(observed, faults), _no_crash(events, faults, nodes)], []
     for finding in findings:
         counted = [violation for violation in finding.violations if not (is_overloaded and violation.overdue)]
@@ -151,6 +153,17 @@ def _control_plane(
             doubt = "" if any(isinstance(e, PodChange) and e.evicted for e in events) else "no Pod was evicted"
             found = pods.exceeded_budget(events, workload.replicas - 1)
             yield _Finding("pods", "evictions respect the disruption budget", found, doubt)
+
+
+def _routing(scenario: Scenario, observed: Observed, events: Sequence[Event]) -> Iterator[_Finding]:
+    if observed.plan.balancer_stats is not None and scenario.topology.load_balancer.engine == "embedded":
+        found = routing.stale_connections(events)
+        yield _Finding("ejection", "the load balancer closes its connections to servers that are down", found)
+    if observed.not_recovered is None and any(workload.type == "churn" for workload in scenario.experiment.workloads):
+        was_read = any(isinstance(event, EndpointsSample) for event in events)
+        doubt = "" if was_read else "the endpoints could not be read after recovery"
+        found = routing.wrong_endpoints(events)
+        yield _Finding("endpoints", "after recovery the endpoints of a Service are its ready Pods", found, doubt)
 
 
 def _eviction(timings: Timings) -> pods.Eviction:

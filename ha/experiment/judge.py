@@ -33,7 +33,7 @@ from ha.spec.durations import format_duration
 
 _HICCUP_S = 2.0
 """How long a healthy machine may delay the clients."""
-_UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", "watch")
+_UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", "churn", "watch")
 """Types of workloads that record no operations, or only long ones. Their pauses are no sign of idle clients."""
 
 

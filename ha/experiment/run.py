@@ -247,7 +247,10 @@ class _Run:
         """Read every key, and compare what the members, caches and nodes hold."""
         final_reads = await load.read_back()
         record = self._recording
-        await Inspection(host, self._world, self._plan, emit=record.event, now_s=record.now_s).run(final_reads)
+        inspection = Inspection(host, self._world, self._plan, emit=record.event, now_s=record.now_s)
+        await inspection.run(final_reads)
+        if any(workload.type == "churn" for workload in self._experiment.workloads):
+            await inspection.endpoints("churn")
         return final_reads
 
     async def _record_exits(self) -> None:

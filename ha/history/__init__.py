@@ -19,6 +19,7 @@ __all__ = [
     "CacheSample",
     "ComponentExit",
     "DeploymentSample",
+    "EndpointsSample",
     "Event",
     "FaultEvent",
     "LeaseChange",
@@ -34,6 +35,7 @@ __all__ = [
     "PodsRunning",
     "ReadyChange",
     "Revision",
+    "StaleConnections",
 ]
 
 Outcome: TypeAlias = Literal["ok", "fail", "info"]
@@ -159,6 +161,8 @@ class NodeCondition(_Event, frozen=True, tag="node"):
 
     node: str
     ready: Literal["True", "False", "Unknown"]
+    cpu_m: int = 0
+    """Allocatable millicores. 0: unknown."""
 
 
 class PodChange(_Event, frozen=True, tag="pod"):
@@ -171,6 +175,8 @@ class PodChange(_Event, frozen=True, tag="pod"):
     owner: str = ""
     """``Kind/name`` of its controller, or empty."""
     deleted: bool = False
+    cpu_m: int = 0
+    """Millicores that its containers request."""
     evicted: bool = False
     """An eviction, which must respect its disruption budget, is deleting it."""
 
@@ -239,6 +245,24 @@ class DeploymentSample(_Event, frozen=True, tag="deployment"):
     error: str | None = None
 
 
+class EndpointsSample(_Event, frozen=True, tag="endpoints"):
+    """The Endpoints or the EndpointSlices of a Service at the end of the run."""
+
+    service: str
+    resource: Literal["Endpoints", "EndpointSlices"]
+    listed: list[str]
+    """The Pods that they list as ready, sorted."""
+    ready: list[str]
+    """The ready Pods that the Service selects, sorted."""
+
+
+class StaleConnections(_Event, frozen=True, tag="stale-connections"):
+    """The load balancer has connections to a backend that has been down for a while."""
+
+    backend: str
+    connections: int
+
+
 class PodsRunning(_Event, frozen=True, tag="running"):
     """The Pods with processes on a node at the end of the run."""
 
@@ -271,6 +295,8 @@ Event: TypeAlias = (
     | MemberHash
     | CacheSample
     | DeploymentSample
+    | EndpointsSample
+    | StaleConnections
     | PodsRunning
     | PodRun
 )

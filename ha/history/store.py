@@ -21,13 +21,14 @@ class _Request(_Plain, frozen=True, tag_field="kind"):
 
 class Range(_Request, frozen=True, tag="range"):
     """Read a key, or ``[key, range_end)``. `revision` 0: the current one. `serializable`: without asking other
-    members.
+    members. `limit`: the most keys to return, 0 for all.
     """
 
     key: str
     range_end: str = ""
     revision: int = 0
     serializable: bool = False
+    limit: int = 0
 
 
 class Put(_Request, frozen=True, tag="put"):
@@ -117,6 +118,8 @@ class StoreAnswer(_Plain, frozen=True):
     """For a transaction: the responses to the operations of the branch taken, in order."""
     ttl_s: int = 0
     """For a grant or a renewal: the remaining time of the lease. 0: it does not exist."""
+    more: bool = False
+    """For a range: its limit left keys out."""
 
 
 Refusal: TypeAlias = Literal["compacted", "future", "lease-not-found", "other"]

@@ -4,16 +4,20 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Any
 
 import trio
 
-from ha.balancer.backends import Backend, CheckResult, Transition
+from ha.balancer.backends import Backend, CheckResult, Pool, Transition
 from ha.balancer.balancer import _Balancer
 from ha.controlplane.apiserver import subresources
 from ha.controlplane.apiserver.cache import WatchCache
+from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.store import Check, CommitResult, Store, Write
+from ha.controlplane.controller_manager import endpoints
 from ha.controlplane.controller_manager.taint_eviction import TaintEvictionController
+from ha.controlplane.scheduler.cache import Cache
 from ha.etcd.errors import EtcdError
 from ha.kube.election import LeaderElector
 from ha.kube.errors import ApiError
@@ -111,3 +115,60 @@ def _two_active() -> Sequence[Patch]:
             self._observed_at -= self._lease_duration_s - 3 * self._retry_period_s
 
     return [(LeaderElector, "_observe", observe)]
+
+
+@mutant(
+    "election-by-wall-clock", "kube-scheduler", "a candidate compares the renewal time of a Lease with its own clock"
+)
+def _election_by_wall_clock() -> Sequence[Patch]:
+    original = LeaderElector._observe
+
+    def observe(self: LeaderElector, lease: Object) -> None:
+        original(self, lease)
+        self._observed_at -= self._host.wall_clock() - datetime.fromisoformat(lease["spec"]["renewTime"]).timestamp()
+
+    return [(LeaderElector, "_observe", observe)]
+
+
+@mutant("list-from-stale-cache", "kube-apiserver", "a consistent list does not wait until the cache is current")
+def _list_from_stale_cache() -> Sequence[Patch]:
+    async def catch_up(self: Reader) -> bool:
+        await trio.lowlevel.checkpoint()
+        return self._cache.synced
+
+    return [(Reader, "catch_up", catch_up)]
+
+
+@mutant("unknown-outcome-retried", "kube-apiserver", "a write with an unknown outcome is sent to the store again")
+def _unknown_outcome_retried() -> Sequence[Patch]:
+    original = Store.commit
+
+    async def commit(self: Store, checks: Sequence[Check], writes: Sequence[Write]) -> CommitResult:
+        try:
+            return await original(self, checks, writes)
+        except ApiError:
+            return await original(self, checks, writes)
+
+    return [(Store, "commit", commit)]
+
+
+@mutant("old-connections-kept", "load-balancer", "connections to an ejected backend stay open")
+def _old_connections_kept() -> Sequence[Patch]:
+    return [(Pool, "ejected", lambda _self: [])]
+
+
+@mutant("bound-pods-forgotten", "kube-scheduler", "a scheduler counts only the Pods that it has bound itself")
+def _bound_pods_forgotten() -> Sequence[Patch]:
+    original = Cache.update_pod
+
+    def update_pod(self: Cache, old: Object | None, new: Object | None) -> bool:
+        if new is not None and new["spec"].get("nodeName") and new["metadata"]["uid"] not in self._node_of:
+            return False
+        return original(self, old, new)
+
+    return [(Cache, "update_pod", update_pod)]
+
+
+@mutant("unready-endpoints", "kube-controller-manager", "Pods that are not ready stay endpoints of their Service")
+def _unready_endpoints() -> Sequence[Patch]:
+    return [(endpoints, "condition_status", lambda _pod, _type: "True")]

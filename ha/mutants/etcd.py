@@ -1,19 +1,19 @@
-"""Mutants of the store: revisions, transactions, compaction, leases."""
+"""Mutants of the store: revisions, ranges, transactions, compaction, leases."""
 # ruff: noqa: SLF001  (mutants patch private code)
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 import trio
 
-from ha.etcd import member, txn
-from ha.etcd.api import Compare, Done, GrpcStatus, KeyValue
-from ha.etcd.errors import LEASE_NOT_FOUND
+from ha.etcd import member, service, txn
+from ha.etcd.api import Compare, Done, GrpcStatus, KeyValue, RangeRequest, RangeResult
+from ha.etcd.errors import LEASE_NOT_FOUND, NO_LEADER
 from ha.etcd.gateway import Gateway, Timing
 from ha.etcd.lessor import Lessor
-from ha.etcd.machine import EtcdMachine
+from ha.etcd.machine import EtcdMachine, Leases
 from ha.etcd.member import Config
 from ha.etcd.mvcc import Snapshot, Store
 from ha.etcd.service import EtcdService
@@ -119,3 +119,89 @@ def _lease_by_wall_clock() -> Sequence[Patch]:
         return original(host, config, service, hub, timing)
 
     return [(member, "_gateway", gateway)]
+
+
+@mutant(
+    "inherited-lease-immortal", "etcd", "a new leader expires only the leases that it has granted or renewed itself"
+)
+def _inherited_lease_immortal() -> Sequence[Patch]:
+    original = Lessor.promote
+
+    def promote(self: Lessor, term: int, *, extend_s: float) -> None:
+        original(self, term, extend_s=extend_s)
+        self._heap.clear()
+
+    return [(Lessor, "promote", promote)]
+
+
+@mutant("deposed-leader-expires", "etcd", "a deposed leader still expires leases, and the log ignores its term")
+def _deposed_leader_expires() -> Sequence[Patch]:
+    original = EtcdMachine._commit
+
+    def demote(_self: Lessor) -> None:
+        pass
+
+    def commit(self: EtcdMachine) -> None:
+        original(self)
+        self.lessor_term = 0
+
+    return [(Lessor, "demote", demote), (EtcdMachine, "_commit", commit)]
+
+
+@mutant("key-stays-attached", "etcd", "a put without a lease leaves the key attached to its old lease")
+def _key_stays_attached() -> Sequence[Patch]:
+    original = Leases.attach
+
+    def attach(self: Leases, changes: Iterable[KeyValue]) -> None:
+        original(self, [kv for kv in changes if kv.lease or not kv.version])
+
+    return [(Leases, "attach", attach)]
+
+
+@mutant("snapshot-forgets-lease-keys", "etcd", "leases have no keys after a restore from a snapshot")
+def _snapshot_forgets_lease_keys() -> Sequence[Patch]:
+    original = EtcdMachine.restore
+
+    def restore(self: EtcdMachine, parts: Iterator[bytes]) -> None:
+        original(self, parts)
+        self.leases = Leases(self.leases.ttls_s)
+
+    return [(EtcdMachine, "restore", restore)]
+
+
+@mutant("count-stops-at-limit", "etcd", "a range stops counting one key after its limit")
+def _count_stops_at_limit() -> Sequence[Patch]:
+    original = Store.range
+
+    def range_(self: Store, request: RangeRequest) -> RangeResult | GrpcStatus:
+        result = original(self, request)
+        if isinstance(result, RangeResult) and result.more:
+            return msgspec.structs.replace(result, count=request.limit + 1)
+        return result
+
+    return [(Store, "range", range_)]
+
+
+@mutant("limit-counts-deleted-keys", "etcd", "deleted keys use up the limit of a range")
+def _limit_counts_deleted_keys() -> Sequence[Patch]:
+    original = Store.range
+
+    def range_(self: Store, request: RangeRequest) -> RangeResult | GrpcStatus:
+        result = original(self, request)
+        if isinstance(result, RangeResult) and request.limit:
+            low, _ = self._span(request.key, request.range_end)
+            visited = set(self._keys[low : low + request.limit])
+            return msgspec.structs.replace(result, kvs=[kv for kv in result.kvs if kv.key in visited])
+        return result
+
+    return [(Store, "range", range_)]
+
+
+@mutant("stale-transaction", "etcd", "a transaction without writes is served without a read index")
+def _stale_transaction() -> Sequence[Patch]:
+    return [(txn, "is_serializable", txn.is_read_only)]
+
+
+@mutant("unknown-outcome-refused", "etcd", "a proposal with an unknown outcome is refused with 'no leader'")
+def _unknown_outcome_refused() -> Sequence[Patch]:
+    return [(service, "TIMEOUT", NO_LEADER)]

@@ -13,10 +13,11 @@ from ha.raft import records, snapshots
 from ha.raft.adapter import SyncObjAdapter
 from ha.raft.core import RaftCore
 from ha.raft.journal import Journal
-from ha.raft.messages import Append, PreVote, PreVoteGranted, RequestVote, SnapshotChunk
+from ha.raft.messages import Append, PreVote, PreVoteGranted, RequestVote, SnapshotChunk, Vote
 from ha.raft.records import encode_batch
 from ha.raft.replica import Replica
-from ha.raft.sessions import Request, Sessions
+from ha.raft.replication import Replicator
+from ha.raft.sessions import Request, SessionRow, Sessions
 from ha.world import Disk
 
 _FAR = 1 << 60
@@ -230,3 +231,58 @@ def _empty_disk_votes() -> Sequence[Patch]:
         return journal
 
     return [(Journal, "open", classmethod(open_))]
+
+
+@mutant("unsynced-entries-counted", "raft", "a leader counts its own entries towards the quorum, and never syncs them")
+def _unsynced_entries_counted() -> Sequence[Patch]:
+    original_tick, original_sync = RaftCore.tick, Journal.sync
+
+    def tick(self: RaftCore) -> None:
+        original_tick(self)
+        vars(self.journal)["is_of_leader"] = self.is_leader and bool(self._peers)
+
+    async def sync(self: Journal) -> None:
+        if vars(self).get("is_of_leader") and not (self._must_replace or self._is_next_written):
+            await trio.lowlevel.checkpoint()
+        else:
+            await original_sync(self)
+
+    return [(RaftCore, "tick", tick), (Journal, "sync", sync)]
+
+
+@mutant("learner-votes", "raft", "a learner, which has lost its disk, grants votes")
+def _learner_votes() -> Sequence[Patch]:
+    def on_request(self: RaftCore, peer: str, request: PreVote | RequestVote) -> None:
+        if self.is_learner and not self._is_sticky() and request.term > self.term:
+            vote = PreVoteGranted(request.term, request.round) if isinstance(request, PreVote) else Vote(request.term)
+            self._respond(peer, vote)
+        else:
+            originals[type(request)](self, peer, request)
+
+    originals = dict(RaftCore._HANDLERS)
+    return [(RaftCore._HANDLERS, PreVote, on_request), (RaftCore._HANDLERS, RequestVote, on_request)]  # type: ignore[list-item]
+
+
+@mutant("read-index-of-old-round", "raft", "acknowledgements of earlier heartbeats confirm a read index")
+def _read_index_of_old_round() -> Sequence[Patch]:
+    original = Replicator.confirmed_sequence
+
+    def confirmed_sequence(self: Replicator) -> int:
+        return self.sequence if original(self) else 0
+
+    return [(Replicator, "confirmed_sequence", confirmed_sequence)]
+
+
+@mutant("read-before-first-commit", "raft", "a new leader serves reads before it has committed an entry of its term")
+def _read_before_first_commit() -> Sequence[Patch]:
+    return [(SyncObjAdapter, "first_index_of_term", 0)]
+
+
+@mutant("snapshot-forgets-sessions", "raft", "a snapshot forgets which proposals were applied")
+def _snapshot_forgets_sessions() -> Sequence[Patch]:
+    original = Sessions.rows
+
+    def rows(self: Sessions) -> list[SessionRow]:
+        return [(member, incarnation, 0, []) for member, incarnation, _, _ in original(self)]
+
+    return [(Sessions, "rows", rows)]

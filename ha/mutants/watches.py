@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from ha.controlplane.apiserver import watching as api
 from ha.etcd.api import KeyValue, WatchBatch, WatchCreateRequest, WatchEvent, WatchResult
 from ha.etcd.machine import EtcdMachine
-from ha.etcd.watch import Compacted, Watcher
+from ha.etcd.watch import Compacted, Watcher, WatchHub
 from ha.etcd.watch_stream import Send, WatchStream
 from ha.mutants import Patch, mutant
 
@@ -88,3 +88,24 @@ def _bookmark_one_ahead() -> Sequence[Patch]:
         return original(self, annotations)
 
     return [(api.Watcher, "_bookmark", bookmark)]
+
+
+@mutant("snapshot-skips-watchers", "etcd", "watches miss the changes that their member receives in a snapshot")
+def _snapshot_skips_watchers() -> Sequence[Patch]:
+    def restored(self: WatchHub) -> None:
+        self._revision = self._machine.store.revision
+
+    return [(WatchHub, "restored", restored)]
+
+
+@mutant("slow-watcher-skips", "etcd", "a watch misses the revision that does not fit into its buffer")
+def _slow_watcher_skips() -> Sequence[Patch]:
+    original = Watcher.offer
+
+    def offer(self: Watcher, revision: int, changes: Sequence[KeyValue]) -> None:
+        was_synced = self._synced
+        original(self, revision, changes)
+        if was_synced and not self._synced:
+            self._next += 1
+
+    return [(Watcher, "offer", offer)]

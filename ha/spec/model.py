@@ -254,6 +254,7 @@ _RATES_PER_S: dict[WorkloadType, float] = {
     "rollout": 1,
     "replacement": 1,
     "eviction": 1,
+    "churn": 1,
 }
 """By type of workload: the rate if a file sets none."""
 
@@ -272,6 +273,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "replacement: delete Pods of a Deployment and wait for new ones. deployment: run the Pods of a Deployment. "
             "stateful-set: run those of a StatefulSet, and record when each of them ran. "
             "eviction: evict all Pods of a Deployment whose disruption budget allows one. "
+            "churn: create and delete the Pods of a Service, more than fit on the nodes. "
             "store: use all of etcd's API; each client talks to one member. put: put unique keys into etcd, which must "
             "all exist in the end. lock: hold locks in etcd with leases. watch: watch everything that the other "
             "workloads write, at single members, at all members and at the API."
@@ -283,15 +285,15 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             ge=1,
             le=256,
             description="The number of concurrent clients or watchers. Not for deployment, stateful-set, replacement, "
-            "eviction.",
+            "eviction, churn.",
         ),
     ] = 4
     rate_per_s: Annotated[
         Rate | None,
         Meta(
             description="Operations per second of all clients together. Default: 50 for cached-read, 100 for service, "
-            "1 for rollout, replacement and eviction, otherwise a closed loop. deployment, stateful-set: how many "
-            "times per second it is scaled to a random number of replicas. Default: never."
+            "1 for rollout, replacement, eviction and churn, otherwise a closed loop. deployment, stateful-set: how "
+            "many times per second it is scaled to a random number of replicas. Default: never."
         ),
     ] = field(name="rate", default=None)
     keys: Annotated[
@@ -309,6 +311,11 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         int,
         Meta(ge=1, le=100_000, description="put: the size of a value. A value is never shorter than its unique name."),
     ] = 16
+    batch: Annotated[int, Meta(ge=1, le=128, description="put: the number of keys in each request.")] = 1
+    reads: Annotated[
+        Literal["get", "get-and-list"],
+        Meta(description="register: how clients read a ConfigMap. A list is consistent, and selects it by name."),
+    ] = "get"
 
     @property
     def pace_per_s(self) -> float | None:

@@ -29,7 +29,7 @@ LEADERS = (
 """Targets that are resolved when the fault is injected."""
 _NODE_NAME = re.compile(r"(control-plane|worker|etcd)-[1-9][0-9]*")
 _GROUPS = ("all", *ROLES, *LEADERS)
-_CHECKERS_OF_API: Collection[SafetyChecker] = ("watch-cache", "takeovers", "pods")
+_CHECKERS_OF_API: Collection[SafetyChecker] = ("watch-cache", "takeovers", "pods", "ejection")
 _PHASES_OF_API: Collection[Phase] = (
     "controller_manager_takeover",
     "scheduler_takeover",

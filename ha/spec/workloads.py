@@ -26,7 +26,9 @@ class WorkloadKind(NamedTuple):
 
 WORKLOADS: Mapping[WorkloadType, WorkloadKind] = {
     "register": WorkloadKind(
-        frozenset({"clients", "rate", "keys"}), operations=("write", "read"), checkers=frozenset({"linearizability"})
+        frozenset({"clients", "rate", "keys", "reads"}),
+        operations=("write", "read"),
+        checkers=frozenset({"linearizability"}),
     ),
     "create": WorkloadKind(
         frozenset({"clients", "rate"}), operations=("write",), checkers=frozenset({"linearizability"})
@@ -38,6 +40,7 @@ WORKLOADS: Mapping[WorkloadType, WorkloadKind] = {
     "deployment": WorkloadKind(frozenset({"replicas", "rate"})),
     "stateful-set": WorkloadKind(frozenset({"replicas", "rate"})),
     "eviction": WorkloadKind(frozenset({"replicas", "rate"})),
+    "churn": WorkloadKind(frozenset({"rate"}), checkers=frozenset({"endpoints"})),
     "store": WorkloadKind(
         frozenset({"clients", "rate", "keys"}),
         operations=("write", "read"),
@@ -45,7 +48,7 @@ WORKLOADS: Mapping[WorkloadType, WorkloadKind] = {
         checkers=frozenset({"store-model", "leases"}),
     ),
     "put": WorkloadKind(
-        frozenset({"clients", "rate", "value_bytes"}),
+        frozenset({"clients", "rate", "value_bytes", "batch"}),
         operations=("write",),
         api=False,
         checkers=frozenset({"store-model"}),

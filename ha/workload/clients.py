@@ -109,6 +109,16 @@ class ApiClient(Connection):
         begun = self._recorder.begin(self.workload, self.number, type_, key, value=value, expected=expected)
         return await self._complete(begun, await self._request(type_, request))
 
+    async def read_by_list(self, key: str) -> Operation:
+        """Read a key with a consistent list, and record it as a read."""
+        request = configmaps.list_call(key)
+        begun = self._recorder.begin(self.workload, self.number, "read", key)
+        try:
+            reply = configmaps.interpret_list(await self._send(request.method, request.target, request.body))
+        except HttpError as error:
+            reply = unanswered(error)
+        return await self._complete(begun, reply)
+
     async def ensure_namespace(self) -> str | None:
         """Create the namespace of all workloads unless it exists. Returns an error, or None."""
         reply = await self._request("create", configmaps.namespace_call())

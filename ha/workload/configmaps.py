@@ -46,6 +46,10 @@ class _Object(msgspec.Struct):
     data: dict[str, str] = {}
 
 
+class _List(msgspec.Struct):
+    items: list[msgspec.Raw]
+
+
 class _Status(msgspec.Struct):
     kind: str = ""
     reason: str = ""
@@ -54,6 +58,7 @@ class _Status(msgspec.Struct):
 
 
 _object = msgspec.json.Decoder(_Object)
+_list = msgspec.json.Decoder(_List)
 _status = msgspec.json.Decoder(_Status)
 
 
@@ -74,6 +79,11 @@ def call(
     return Call("PUT", CONFIG_MAP.path(NAMESPACE, key), msgspec.json.encode(body))
 
 
+def list_call(key: str) -> Call:
+    """Return a consistent list that selects the ConfigMap `key`."""
+    return Call("GET", f"{CONFIG_MAP.path(NAMESPACE)}?fieldSelector=metadata.name%3D{key}")
+
+
 def namespace_call() -> Call:
     """Return the request that creates the namespace of all workloads."""
     body = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}
@@ -89,6 +99,17 @@ def interpret(type_: OperationType, response: Response) -> Reply:
     refused = 400 <= response.status < 500 and response.status != 408
     served = refused and response.status != 429
     return Reply(outcome="fail" if refused or type_ in READS else "info", error=error, served=served)
+
+
+def interpret_list(response: Response) -> Reply:
+    """Interpret the response to `list_call` as a read."""
+    if response.status != 200:
+        return interpret("read", response)
+    try:
+        items = _list.decode(response.body).items
+    except msgspec.DecodeError as error:
+        return _unreadable("read", str(error))
+    return _done("read", bytes(items[0])) if items else Reply(outcome="ok", revision=0)
 
 
 def _done(type_: OperationType, body: bytes) -> Reply:

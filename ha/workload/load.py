@@ -13,6 +13,7 @@ from ha.history import Operation
 from ha.history.watch import WatchRecord
 from ha.spec import Workload, WorkloadType
 from ha.workload.cached_read import CachedRead
+from ha.workload.churn import Churn
 from ha.workload.context import Context, NotSetUpError
 from ha.workload.create import Create
 from ha.workload.deployment import Deployment, StatefulSet
@@ -57,6 +58,7 @@ DRIVERS: Mapping[WorkloadType, Callable[[Context], Driver]] = {
     "deployment": Deployment,
     "stateful-set": StatefulSet,
     "eviction": Eviction,
+    "churn": Churn,
     "store": Store,
     "put": put_driver,
     "lock": lock_driver,

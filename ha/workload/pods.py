@@ -87,6 +87,9 @@ class PodClient:
         with suppress(ApiError, HttpError):
             await self._client.evict(name, WORKLOAD_NAMESPACE)
 
+    async def nodes(self) -> list[Object]:
+        return (await self._repeat(partial(self._client.list, NODE))).items
+
     async def wait_ready(self, app: str, at_least: int) -> list[str]:
         """Wait for ready Pods of a Deployment, and return their names."""
         while not (ready := await self._repeat(partial(self._watch_ready, app, at_least))):

@@ -54,7 +54,10 @@ class Register:
     async def _turn(self, client: ApiClient) -> None:
         type_, key, expected = _choose(client.random, self._keys, self._seen.get(client))
         value = None if type_ == "read" else client.new_value()
-        operation = await client.invoke(type_, key, value=value, expected=expected)
+        if type_ == "read" and self._context.spec.reads == "get-and-list" and client.random.random() < 0.5:
+            operation = await client.read_by_list(key)
+        else:
+            operation = await client.invoke(type_, key, value=value, expected=expected)
         revision = operation.revision if operation.outcome == "ok" else None
         self._seen[client] = (key, revision) if revision else None
 

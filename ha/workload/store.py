@@ -5,7 +5,7 @@ of transactions are often true, and reads of old revisions often succeed. Each c
 compacted revision can be read, the one before it cannot, and the same compaction is refused.
 
 One lease is kept. It is renewed after a third of its time to live, when the client has its turn. Every other lease gets
-a key, and is then revoked or abandoned.
+a key, and is then revoked or abandoned. Some keys are detached from their lease before that, and must outlive it.
 """
 
 from __future__ import annotations
@@ -91,9 +91,11 @@ class StoreRequests:
             self._put: 22,
             self._delete: 8,
             self._txn: 22,
-            self._read: 16,
+            self._read: 10,
+            self._page: 4,
+            self._read_txn: 4,
             self._stale_read: 8,
-            self._old_read: 12,
+            self._old_read: 10,
             self._compact: 2,
             self._lease: 10,
         }
@@ -115,7 +117,7 @@ class StoreRequests:
         if answer.revision:
             self._revisions.append(answer.revision)
         match request:
-            case Range(revision=0, serializable=False) | Put() | Delete():
+            case Range(revision=0, serializable=False, limit=0) | Put() | Delete():
                 self._see(request, answer, answer.revision)
             case Txn():
                 ops = request.success if answer.succeeded else request.failure
@@ -151,7 +153,10 @@ class StoreRequests:
         self._todo.append(Put(key, self._new_value(), lease))
         if lease == self._to_keep:
             self.kept_lease, self._to_keep, self._renewed_s = lease, None, now_s
-        elif self._random.random() < 0.5:
+            return
+        if self._random.random() < 0.1:
+            self._todo.append(Put(key, self._new_value()))
+        if self._random.random() < 0.5:
             self._todo.append(LeaseRevoke(lease))
 
     def _put(self) -> StoreRequest:
@@ -167,6 +172,16 @@ class StoreRequests:
         if self._random.random() < 0.5:
             return Range(self._random.choice(self._keys))
         return all_keys(self._workload)
+
+    def _page(self) -> StoreRequest:
+        revision = self._random.choice([0, self._random.choice(self._revisions)])
+        first, end = self._random.choice(self._keys), all_keys(self._workload).range_end
+        return Range(first, end, revision, limit=self._random.randint(1, 4))
+
+    def _read_txn(self) -> StoreRequest:
+        """Return a transaction without writes, which members do not put into the log."""
+        key = self._random.choice(self._keys)
+        return Txn([self._condition(key)], [Range(key)], [Range(key)])
 
     def _stale_read(self) -> StoreRequest:
         whole = all_keys(self._workload)

@@ -89,6 +89,8 @@ _ANSWERS: Final[
 
 
 def type_of(request: StoreRequest) -> OperationType:
+    if isinstance(request, Txn) and {type(op) for op in (*request.success, *request.failure)} == {Range}:
+        return "read"  # its success does not show that the store accepts writes
     return _TYPES[type(request)]
 
 
@@ -134,7 +136,7 @@ def _op(op: TxnOp) -> api.RangeRequest | api.PutRequest | api.DeleteRangeRequest
     match op:
         case Range():
             key, end = op.key.encode(), op.range_end.encode()
-            return api.RangeRequest(key, end, revision=op.revision, serializable=op.serializable)
+            return api.RangeRequest(key, end, limit=op.limit, revision=op.revision, serializable=op.serializable)
         case Put():
             return api.PutRequest(op.key.encode(), op.value.encode(), op.lease, op.prev_kv)
         case Delete():
@@ -192,7 +194,8 @@ def _answer(request: StoreRequest, data: bytes) -> StoreAnswer:
 def _result(result: api.OpResult) -> StoreAnswer:
     match result:
         case api.RangeResult():
-            return StoreAnswer(result.revision, kvs=[version_of(kv) for kv in result.kvs], count=result.count)
+            kvs = [version_of(kv) for kv in result.kvs]
+            return StoreAnswer(result.revision, kvs=kvs, count=result.count, more=result.more)
         case api.PutResult():
             return StoreAnswer(result.revision, kvs=[version_of(result.prev_kv)] if result.prev_kv else [])
         case api.DeleteResult():

@@ -1,28 +1,103 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
+from ha.experiment import final
 from ha.experiment.simulation import run_scenario
+from ha.history.result import Result
 from ha.mutants import registry
-from ha.spec import Experiment, Scenario, Workload
+from ha.spec import Checker, Experiment, Fault, MutantName, Scenario, Target, Topology, Workload
 from ha.spec.load import load_topology
 
 VISIBLE = {"precondition-dropped"}
 """Mutants that show without a fault, because of a race between clients."""
 
 
-@pytest.mark.parametrize("name", sorted(registry().keys() - VISIBLE))
-def test_a_mutant_does_not_show_without_faults(name: str) -> None:
+_ETCD, _STACKED = (
+    replace(shape, timings=replace(shape.timings, etcd_heartbeat=0.05, etcd_election=0.25, container_backoff_max=1.0))
+    for shape in map(load_topology, ("etcd-3", "stacked-3"))
+)
+_COMPACTING = replace(
+    _ETCD, etcd=replace(_ETCD.etcd, snapshot_count=4), timings=replace(_ETCD.timings, client_timeout=2.0)
+)
+_CREATE = Workload(type="create", clients=2, rate_per_s=20)
+_PUT = Workload(type="put", clients=2, rate_per_s=20)
+
+
+def _run(
+    mutant: MutantName | None, topology: Topology, workloads: list[Workload], *faults: Fault, seed: int = 1
+) -> Result:
     experiment = Experiment(
-        name="calm",
-        claim="Nothing happens.",
-        topologies=["stacked-3"],
+        name="e",
+        claim="c",
+        topologies=[topology.name],
         duration_s=3,
-        workloads=[Workload(type="create", clients=2, rate_per_s=20)],
-        faults=[],
+        workloads=workloads,
+        faults=[*faults],
+        observe_s=0.2,
     )
-    scenario = Scenario(
-        name="calm", topology=load_topology("stacked-3"), experiment=experiment, world="sim", mutant=name
-    )
-    run, _ = run_scenario(scenario, seed=1)
-    assert run.result.verdict == "pass", run.result.reason
+    scenario = Scenario(name="s", topology=topology, experiment=experiment, world="sim", mutant=mutant)
+    return run_scenario(scenario, seed=seed)[0].result
+
+
+@pytest.mark.parametrize("name", sorted(registry().keys() - VISIBLE))
+def test_a_mutant_does_not_show_without_faults(name: MutantName) -> None:
+    is_of_store = registry()[name].component in ("raft", "etcd")
+    result = _run(name, _ETCD, [_PUT]) if is_of_store else _run(name, _STACKED, [_CREATE])
+    assert result.verdict == "pass", result.reason
+
+
+_LEADER, _ONE = Target(select="etcd-leader"), Target(select="etcd", take="one")
+_STORE = [Workload(type="store", clients=24, rate_per_s=50, keys=3), Workload(type="watch", clients=3)]
+_FEW = [replace(_STORE[0], clients=6), _STORE[1]]
+_BURSTS = [Workload(type="put", clients=3, rate_per_s=8, batch=128), Workload(type="watch", clients=1)]
+_API = [Workload(type="register", clients=24, rate_per_s=20, keys=1, reads="get-and-list")]
+_CHURN = [*_API, Workload(type="churn", rate_per_s=0.1)]
+_CUT = Fault(fault="partition", target=_LEADER, at_s=0.5, for_s=0.5, every_s=0.8)
+_REFUSALS = [replace(_CUT, fault="refuse", target=side) for side in (_LEADER, Target(select="etcd-followers"))]
+_RESET = Fault(fault="reset", target=_LEADER, at_s=0.525, every_s=0.8)
+_AWAY = Fault(fault="partition", target=Target(select="etcd-1"), at_s=0.1, for_s=2.0)
+_DEAF = replace(_CUT, target=_ONE, source=Target(select="etcd"), direction="inbound", for_s=1.5, every_s=None)
+_SLOW = Fault(fault="delay", target=_ONE, at_s=0.1, latency_s=0.02)
+_PAUSED = Fault(fault="pause", target=Target(select="scheduler-leader"), at_s=0.3, for_s=2.6)
+_SKEW = Fault(fault="clock-offset", target=Target(select="scheduler-leader"), at_s=0.1, offset_s=-30)
+_CONDITIONS: dict[MutantName, tuple[Checker, list[Workload], list[Fault]]] = {
+    "bound-pods-forgotten": ("pods", _CHURN, [_PAUSED]),
+    "count-stops-at-limit": ("store-model", _STORE, []),
+    "deposed-leader-expires": ("leases", _FEW, [_CUT]),
+    "election-by-wall-clock": ("takeovers", _API, [_SKEW]),
+    "inherited-lease-immortal": ("leases", _FEW, [_CUT]),
+    "key-stays-attached": ("store-model", _FEW, []),
+    "limit-counts-deleted-keys": ("store-model", _STORE, []),
+    "list-from-stale-cache": ("linearizability", _API, [_DEAF]),
+    "old-connections-kept": ("ejection", _API, [_PAUSED]),
+    "read-before-first-commit": ("store-model", _FEW, [_CUT, _SLOW]),
+    "read-index-of-old-round": ("store-model", _STORE, [*_REFUSALS, _RESET]),
+    "slow-watcher-skips": ("watch-guarantees", _BURSTS, [_AWAY]),
+    "snapshot-forgets-lease-keys": ("convergence", _FEW, [_DEAF]),
+    "snapshot-forgets-sessions": ("store-model", _STORE, [_DEAF]),
+    "snapshot-skips-watchers": ("watch-guarantees", _STORE, [replace(_AWAY, fault="pause", for_s=1.6)]),
+    "stale-transaction": ("store-model", _STORE, [_DEAF]),
+    "unknown-outcome-refused": ("store-model", _STORE, [_DEAF]),
+    "unknown-outcome-retried": ("linearizability", _API, [replace(_DEAF, for_s=0.75, every_s=1.0)]),
+    "unready-endpoints": ("endpoints", _CHURN, []),
+}
+"""The checker that reports a mutant, and the clients and faults that it needs."""
+
+
+@pytest.mark.parametrize("name", _CONDITIONS)
+def test_a_checker_reports_a_mutant(name: MutantName, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(final, "LIMIT_S", 1.0)
+    checker, workloads, faults = _CONDITIONS[name]
+    topology = _STACKED if workloads in (_API, _CHURN) else _ETCD if workloads == _BURSTS else _COMPACTING
+    for seed in range(40):  # the first or second one usually shows it
+        result = _run(name, topology, workloads, *faults, seed=seed)
+        if checker in result.convicted_by:
+            return
+    pytest.fail(f"not reported by {checker}: {result.reason}")
+
+
+def test_no_checker_reports_churn_and_lists_without_a_mutant() -> None:
+    result = _run(None, _STACKED, [*_API, Workload(type="churn")], _PAUSED)
+    assert result.verdict == "pass", result.reason

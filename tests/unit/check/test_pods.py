@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from ha.check.pods import Eviction, deployments_unknown, violations
 from ha.history import DeploymentSample, Event, LeaseChange, NodeCondition, PodChange, PodRun, PodsRunning
@@ -55,6 +56,18 @@ def test_pod_that_runs_on_two_nodes_is_a_violation() -> None:
     running = [PodsRunning(at_s=9, node=name, pods=["uid-a"]) for name in ("worker-1", "worker-2")]
     assert found([pod("a", "worker-1"), *running]) == ["Pod ns/a runs on worker-1 and on worker-2"]
     assert found([pod("a", "worker-1"), running[0], PodsRunning(at_s=9, node="worker-2", pods=["uid-b"])]) == []
+
+
+def test_pod_on_a_full_node_is_a_violation_unless_a_fault_may_have_hidden_a_binding() -> None:
+    def large(name: str, on: str, at_s: float, *, deleted: bool = False) -> PodChange:
+        return replace(pod(name, on, at_s, deleted=deleted), cpu_m=600)
+
+    both: list[Event] = [replace(node("w", "True", 0), cpu_m=1000), large("a", "w", 7), large("b", "w", 9)]
+    violation = ["Pod ns/b was bound to w, where it does not fit"]
+    assert found([*both, large("b", "", 6)]) == violation
+    assert found([*both, large("b", "", 6)], lost()) == []
+    assert found([*both, large("b", "", 8)], lost()) == violation
+    assert found([*both, large("a", "w", 8, deleted=True)]) == []
 
 
 def test_incomplete_deployment_is_a_violation() -> None:

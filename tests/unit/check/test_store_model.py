@@ -293,3 +293,22 @@ def test_violation_describes_the_operations() -> None:
     (sentence,) = map(str, violations(Facts.of([A5, get("a", None, 6, 2, 3)]), sole=True))
     assert "store client 0 at etcd-1: range a -> revision 6, 0 keys [2.000000 s to 3.000000 s]" in sentence
     assert "put a = 'v' -> revision 5" in sentence
+
+
+@pytest.mark.parametrize(
+    ("answer", "of"),
+    [
+        (StoreAnswer(7, kvs=[SEEN], count=3, more=True), None),
+        (StoreAnswer(7, kvs=[SEEN], count=2, more=True), "counted 2 keys"),
+        (StoreAnswer(7, kvs=[SEEN], count=4, more=True), "counted 4 keys"),
+        (StoreAnswer(7, kvs=[SEEN], count=3), "more=False"),
+        (StoreAnswer(7, kvs=[SEEN, kv("b", "w", 6)], count=3, more=True), "do not match its count"),
+        (StoreAnswer(7, kvs=[kv("b", "w", 6)], count=3, more=True), "a: an acknowledged write is not there"),
+    ],
+)
+def test_range_with_a_limit_returns_the_first_keys_and_counts_all(answer: StoreAnswer, of: str | None) -> None:
+    history = [A5, put("b", "w", 6, 2, 3), put("c", "x", 7, 4, 5), store_op(Range("a", "z", limit=1), 6, 7, answer)]
+    if of is None:
+        assert_accepted(*history)
+    else:
+        assert_violation(*history, of=of)
