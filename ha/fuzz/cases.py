@@ -22,17 +22,23 @@ _CLAIM = (
     "Under any faults no acknowledged write is lost and every invariant holds. A healed core serves again, and the "
     "whole cluster recovers after the last fault."
 )
-_CLIENTS = [(1, 2), (3, 4), (1, 6)]
-_RATE_PER_S = [(1, 10.0), (3, 20.0), (1, 50.0)]
-_RATE_OF_API_PER_S = [(2, 10.0), (1, 20.0)]
+_CLIENTS = [(1, 2), (3, 6), (4, 24)]
+"""Few clients soon all wait for a member that is cut off, and nothing reads from it. The rate decides the cost."""
+_RATE_PER_S = [(1, 10.0), (2, 20.0), (3, 50.0)]
+_RATE_OF_API_PER_S = [(1, 10.0), (2, 20.0)]
 """Lower, because requests to the API are expensive to simulate."""
 _SCALED_PER_S = [(1, None), (1, 3.0)]
 _REPLICAS = [(1, 1), (8, 3), (1, 5)]
 _KEYS = [(1, 1), (2, 3), (1, 10)]
-_WATCHED = [(3, False), (2, True)]
+_WATCHED = [(1, False), (2, True)]
 _LOCKED = [(2, False), (1, True)]
-_WATCHERS = [(1, 4), (2, 8), (1, 12)]
-
+_WATCHERS = [(4, 5), (1, 12)]
+_BURSTS = Workload(type="put", clients=3, rate_per_s=8.0, batch=128)
+"""A member that is away for a second or two then has more events for a watcher than it buffers."""
+_BURSTS_EVERY = 8
+"""Of so many pasts one has bursts. Other bugs rarely show in it."""
+_RARELY = [(7, False), (1, True)]
+_USUALLY = [(1, False), (7, True)]
 
 _OBSERVE_S = 0.2
 """Shows every leader. A shorter period would dominate the cost of a case."""
@@ -42,9 +48,9 @@ _OBSERVE_S = 0.2
 def cases(draw: st.DrawFn, space: Space, seed: int) -> Scenario:
     """Draw a scenario for the simulated world."""
     continue_from(past_of(seed))
-    shape = draw(draw_topology(space.topology))
-    workloads = draw(_workloads(shape))
-    observers = draw(_observers())
+    shape = draw(draw_topology(space.topology, past_of(seed)))
+    workloads = draw(_workloads(shape, past_of(seed)))
+    observers = [Workload(type="watch", clients=3)] if _BURSTS in workloads else draw(_observers(shape))
     continue_from(seed)
     core = draw(draw_core(shape))
     undisturbed = Experiment(
@@ -71,34 +77,35 @@ def cases(draw: st.DrawFn, space: Space, seed: int) -> Scenario:
 
 
 @st.composite
-def _workloads(draw: st.DrawFn, shape: Topology) -> list[Workload]:
+def _workloads(draw: st.DrawFn, shape: Topology, past: int) -> list[Workload]:
     if not shape.count("control-plane"):
-        return [draw(_clients("store"))]
-    workloads = [draw(_clients("register"))]
-    if draw(st.booleans()):
+        return [_BURSTS if (past + 1) % _BURSTS_EVERY == 0 else draw(_clients("store"))]
+    workloads = [msgspec.structs.replace(draw(_clients("register")), reads="get-and-list")]
+    if draw(pick(_USUALLY)):
+        workloads.append(Workload(type="churn"))
+    if draw(pick(_RARELY)):
         workloads.append(draw(_clients("create")))
-    if draw(pick([(1, False), (7, True)])):
+    if draw(pick(_USUALLY)):
         scaled = draw(pick(_SCALED_PER_S))
         workloads.append(Workload(type="deployment", replicas=draw(pick(_REPLICAS)), rate_per_s=scaled))
-    if draw(pick([(3, False), (1, True)])):
+    if draw(pick(_RARELY)):
         workloads.append(draw(_clients("store")))
     return workloads
 
 
 @st.composite
-def _observers(draw: st.DrawFn) -> list[Workload]:
-    """Watchers and locks."""
+def _observers(draw: st.DrawFn, shape: Topology) -> list[Workload]:
+    """Watchers, and locks on a store alone: the wait for their leases is expensive with a control plane."""
     watching = [Workload(type="watch", clients=draw(pick(_WATCHERS)))] if draw(pick(_WATCHED)) else []
-    return [*watching, draw(_clients("lock"))] if draw(pick(_LOCKED)) else watching
+    return [*watching, draw(_clients("lock"))] if shape.store_alone and draw(pick(_LOCKED)) else watching
 
 
 @st.composite
 def _clients(draw: st.DrawFn, type_: str) -> Workload:
     rate = _RATE_PER_S if type_ == "store" else _RATE_OF_API_PER_S
     keyed = {} if type_ == "create" else {"keys": draw(pick(_KEYS))}
-    return msgspec.convert(
-        {"type": type_, "clients": draw(pick(_CLIENTS)), "rate": draw(pick(rate)), **keyed}, Workload
-    )
+    clients = draw(pick(_CLIENTS[:2] if type_ == "lock" else _CLIENTS))
+    return msgspec.convert({"type": type_, "clients": clients, "rate": draw(pick(rate)), **keyed}, Workload)
 
 
 def _within_s(shape: Topology) -> float:

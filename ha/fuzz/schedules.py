@@ -20,7 +20,7 @@ from typing import Any, NamedTuple, TypeAlias
 import msgspec
 from hypothesis import strategies as st
 
-from ha.fuzz.shapes import pick, unit_s
+from ha.fuzz.shapes import SOON_COMPACTED, pick, unit_s
 from ha.spec import (
     Component,
     Experiment,
@@ -179,8 +179,6 @@ _FEW_SLOTS = [(3, 0), (1, 2)]
 _FLAP_KINDS: list[tuple[int, FaultName]] = [(4, "kill"), (4, "partition"), (1, "pause")]
 _AWAY = [(1, 0.2), (2, 1.0), (3, 2.0), (2, 4.0), (3, 8.0)]
 """How long a member is away. The longest is enough for the other members to compact the missed entries."""
-_SOON_COMPACTED = 20
-"""With so few entries between snapshots, missed entries are compacted within seconds."""
 _FLAP_INTERVAL = [(2, 2.0), (1, 1.5), (1, 4.0)]
 """`every`, as a multiple of the length."""
 _FLAP_COUNT = [(1, 4), (2, 8), (1, 12)]
@@ -202,17 +200,21 @@ _KEEPS = st.integers(0, 9).map(bool)
 
 @st.composite
 def _theme(draw: st.DrawFn, experiment: Experiment, shape: Topology) -> _Theme:
+    if any(workload.batch > 1 for workload in experiment.workloads):
+        return draw(_backlog(shape))  # longer themes would cost too much with so many keys
     themes = [
-        (3, st.just(_Theme())),
-        (4, _flapping_members(shape)),
-        (3, _power_cuts(shape)),
+        (8, st.just(_Theme())),
+        (5, _flapping_members(shape)),
+        (6, _power_cuts(shape)),
         (1, _wrong_clock(shape)),
         (2, _bit_rot(shape)),
     ]
     if shape.count(shape.etcd_role) > 2:
-        themes.append((4, _lost_disk(shape)))
-        if shape.etcd.snapshot_count <= _SOON_COMPACTED:
-            themes.append((4, _compacted_leader(shape)))
+        themes += [(4, _lost_disk(shape)), (2, _slow_links(shape)), (4, _two_leaders(shape))]
+        if shape.etcd.snapshot_count <= SOON_COMPACTED:
+            themes += [(4, _compacted_leader(shape)), (8, _lost_responses(shape)), (5, _paused_member(shape))]
+    if shape.count("control-plane") > 1:
+        themes += [(8, _slow_links(shape)), (8, _lost_responses(shape)), (8, _wrong_clock(shape))]
     deployments = [workload for workload in experiment.workloads if workload.type == "deployment"]
     if deployments and shape.count(_role_of_pods(shape)) > 1:
         if deployments[0].rate_per_s is not None and shape.count("control-plane") > 1:
@@ -263,6 +265,65 @@ def _compacted_leader(draw: st.DrawFn, shape: Topology) -> _Theme:
 
 
 @st.composite
+def _backlog(draw: st.DrawFn, shape: Topology) -> _Theme:
+    """A member is cut off once. When it returns, it applies many changes at once."""
+    target = _all(draw(st.sampled_from(shape.names(shape.etcd_role))))
+    return _Theme([Fault(fault="partition", target=target, at_s=0.1, for_s=2.0)], slots=[(1, 0)])
+
+
+@st.composite
+def _slow_links(draw: st.DrawFn, shape: Topology) -> _Theme:
+    """Leaders change while messages are slow. States that last for one round trip then meet requests of clients."""
+    unit = unit_s(shape)
+    latency_s = round(shape.timings.etcd_election * draw(pick([(1, 0.05), (2, 0.15)])), 6)
+    slow = [
+        Fault(fault="delay", target=_all(member), at_s=0.5 * unit, latency_s=latency_s, for_s=20 * unit)
+        for member in shape.names(shape.etcd_role)[: draw(st.integers(1, 2))]
+    ]
+    cut = Fault(fault="partition", target=_all("etcd-leader"), at_s=2 * unit, for_s=3 * unit, every_s=5 * unit)
+    return _Theme([*slow, cut], 20 * unit, _FEW_SLOTS)
+
+
+@st.composite
+def _two_leaders(draw: st.DrawFn, shape: Topology) -> _Theme:
+    """The followers take the leader for dead and elect another one at once, before it steps down. This repeats."""
+    unit = unit_s(shape)
+    every_s = unit * draw(pick([(1, 3), (1, 4)]))
+    refusals = [
+        Fault(fault="refuse", target=_all(side), at_s=unit, for_s=2 * unit, every_s=every_s)
+        for side in ("etcd-leader", "etcd-followers")
+    ]
+    reset = Fault(fault="reset", target=_all("etcd-leader"), at_s=round(1.1 * unit, 6), every_s=every_s)
+    return _Theme([*refusals, reset], 20 * unit, _FEW_SLOTS)
+
+
+@st.composite
+def _paused_member(draw: st.DrawFn, shape: Topology) -> _Theme:
+    """A member is paused until it needs a snapshot. Unlike one that is cut off, it keeps its watches. This repeats."""
+    unit = unit_s(shape)
+    length_s = unit * draw(pick([(1, 6), (1, 7)]))
+    pause = Fault(fault="pause", target=Target(select="etcd", take="one"), at_s=unit, for_s=length_s, every_s=8 * unit)
+    return _Theme([pause], 24 * unit, _FEW_SLOTS)
+
+
+@st.composite
+def _lost_responses(draw: st.DrawFn, shape: Topology) -> _Theme:
+    """A member repeatedly hears no other member, while its own proposals still arrive. Their outcome is unknown."""
+    unit = unit_s(shape)
+    length_s = unit * draw(pick([(1, 3.0), (2, 6.0)]))  # after the longer one, members have closed their connections
+    cut = Fault(
+        fault="partition",
+        target=Target(select="etcd", take="one"),
+        source=_all("etcd"),
+        direction="inbound",
+        at_s=unit,
+        for_s=length_s,
+        every_s=length_s + unit,
+    )
+    return _Theme([cut], 20 * unit, _FEW_SLOTS)
+
+
+@st.composite
 def _power_cuts(draw: st.DrawFn, shape: Topology) -> _Theme:
     """Many members lose power repeatedly. Their disks are slow, so that much is not synced yet."""
     unit = unit_s(shape)
@@ -276,9 +337,10 @@ def _power_cuts(draw: st.DrawFn, shape: Topology) -> _Theme:
 
 @st.composite
 def _wrong_clock(draw: st.DrawFn, shape: Topology) -> _Theme:
-    """The clocks of members jump forth and back repeatedly."""
+    """The clocks of nodes jump forth and back repeatedly."""
     unit = unit_s(shape)
-    target = draw(pick([(2, _all("etcd-leader")), (1, _all("etcd"))]))
+    of_candidates = [(6, Target(select="control-plane", take="one"))] if shape.count("control-plane") else []
+    target = draw(pick([(2, _all("etcd-leader")), (1, _all("etcd")), *of_candidates]))
     jump = Fault(
         fault="clock-offset",
         target=target,
@@ -287,7 +349,7 @@ def _wrong_clock(draw: st.DrawFn, shape: Topology) -> _Theme:
         every_s=8 * unit,
         offset_s=draw(pick(_CLOCK_OFFSET)),
     )
-    return _Theme([jump], 32 * unit, _FEW_SLOTS)
+    return _Theme([jump], 16 * unit, _FEW_SLOTS)
 
 
 @st.composite

@@ -16,12 +16,23 @@ from ha.spec.timings import FAST, UPSTREAM
 
 T = TypeVar("T")
 
-_STORE_ALONE = [(2, True), (1, False)]
-"""A store alone simulates many times faster, and most losses happen there."""
+_WHOLE_EVERY = 4
+"""Of so many pasts one has a control plane. A store alone simulates many times faster, and most losses happen there.
+They take turns, because a search of a minute has too few pasts to leave that to chance.
+"""
+_NEARLY_ALWAYS = [(1, False), (49, True)]
+"""Shrinking can still choose False."""
 _CALM = msgspec.structs.replace(FAST, etcd_heartbeat=0.05, etcd_election=0.25, load_balancer_check=0.25)
 """Fast, with half as many heartbeats per election timeout: heartbeats are most of the cost of an idle cluster."""
-_HASTY = msgspec.structs.replace(_CALM, node_monitor_grace=1.5, pod_eviction_toleration=1.0, container_backoff_max=4.0)
-"""Pods of a lost node are evicted within the length of a case."""
+_HASTY = msgspec.structs.replace(
+    _CALM,
+    lease_retry_period=0.3,
+    load_balancer_check=0.5,
+    node_monitor_grace=1.5,
+    pod_eviction_toleration=1.0,
+    container_backoff_max=4.0,
+)
+"""Pods of a lost node are evicted within the length of a case. Leases and backends are polled less often."""
 _ODD_TICKS = msgspec.structs.replace(FAST, etcd_heartbeat=0.029, etcd_election=0.271, lease_retry_period=0.17)
 _TIMINGS: list[tuple[int, tuple[TimingsName, Timings]]] = [
     (8, ("explicit", _CALM)),
@@ -31,7 +42,8 @@ _TIMINGS: list[tuple[int, tuple[TimingsName, Timings]]] = [
 ]
 _TIMINGS_OF_PODS = [*_TIMINGS, (24, ("explicit", _HASTY))]
 
-
+SOON_COMPACTED = 20
+"""With so few entries between snapshots, missed entries are compacted within seconds."""
 _SNAPSHOT_COUNTS = [(3, 10_000), (1, 100)]
 _SNAPSHOT_COUNTS_ALONE = [*_SNAPSHOT_COUNTS, (1, 20), (1, 10), (2, 4)]
 """With few entries between snapshots, members that return are sent one, and restarts load one."""
@@ -48,10 +60,10 @@ def pick(draw: st.DrawFn, table: Sequence[tuple[int, T]]) -> T:
 
 
 @st.composite
-def draw_topology(draw: st.DrawFn, largest: Topology) -> Topology:
+def draw_topology(draw: st.DrawFn, largest: Topology, past: int) -> Topology:
     """A cluster with the engine of `largest`, and at most its size."""
     members = draw(pick(_counts(largest.count(largest.etcd_role))))
-    alone = largest.count("control-plane") == 0 or draw(pick(_STORE_ALONE))
+    alone = largest.count("control-plane") == 0 or past % _WHOLE_EVERY != 1 or not draw(pick(_NEARLY_ALWAYS))
     counts: dict[Role, int] = {}
     if alone:
         counts["etcd"] = members
@@ -68,13 +80,16 @@ def draw_topology(draw: st.DrawFn, largest: Topology) -> Topology:
     is_stock = largest.etcd.engine == "pysyncobj-stock"
     ours = _SNAPSHOT_COUNTS_ALONE if alone else _SNAPSHOT_COUNTS
     snapshots = _SNAPSHOT_COUNTS_OF_STOCK if is_stock else ours
+    snapshot_count = draw(pick(snapshots))
+    if snapshot_count <= SOON_COMPACTED and name == "explicit":  # clients should still wait when a snapshot arrives
+        timings = msgspec.structs.replace(timings, client_timeout=2.0)
     return Topology(
         name=f"etcd-{members}" if alone else f"{largest.etcd.topology}-{members}",
         nodes=[NodeGroup(role=role, count=count) for role, count in counts.items() if count],
         etcd=msgspec.structs.replace(
             largest.etcd,
             topology="external" if external else "stacked",
-            snapshot_count=draw(pick(snapshots)),
+            snapshot_count=snapshot_count,
             reads="log" if is_stock else largest.etcd.reads,
         ),
         timings=timings,
@@ -84,7 +99,7 @@ def draw_topology(draw: st.DrawFn, largest: Topology) -> Topology:
 
 def _counts(most: int) -> list[tuple[int, int]]:
     """Numbers of members. Three and five are the most likely."""
-    return [(6 if count in (3, 5) else 1, count) for count in range(1, most + 1)]
+    return [(18 if count in (3, 5) else 1, count) for count in range(1, most + 1)]
 
 
 @st.composite

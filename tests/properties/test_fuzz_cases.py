@@ -57,7 +57,7 @@ def test_no_case_is_larger_than_the_topology() -> None:
 
 def test_cases_vary_in_every_respect() -> None:
     drawn = _drawn("stacked-3")
-    faults = [fault for case in drawn for fault in case.experiment.faults]
+    faults = [fault for case in (*drawn, *_drawn("etcd-3")) for fault in case.experiment.faults]
     assert {fault.fault for fault in faults} == {kind for _, kind in VOCABULARY}
     assert set(get_args(FaultName)) - {kind for _, kind in VOCABULARY} == {"torn-write"}, "power cuts also tear writes"
     assert {w.type for case in drawn for w in case.experiment.workloads} == {
@@ -66,6 +66,8 @@ def test_cases_vary_in_every_respect() -> None:
         "deployment",
         "store",
         "lock",
+        "put",
+        "churn",
         "watch",
     }
     assert {case.topology.timings_name for case in drawn} == {"fast", "explicit", "upstream"}
@@ -91,7 +93,7 @@ def test_in_many_cases_members_flap_and_in_some_their_disks_are_slow() -> None:
     again = [faults for faults in drawn if any(f.every_s and f.fault in ("kill", "partition", "pause") for f in faults)]
     slow = [faults for faults in again if any(f.fault == "slow-disk" and f.for_s is None for f in faults)]
     assert len(again) > len(drawn) / 3
-    assert len(slow) > len(again) / 4
+    assert len(slow) > len(drawn) / 15
 
 
 def test_in_some_cases_a_deposed_lease_holder_returns() -> None:

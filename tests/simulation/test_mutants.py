@@ -99,5 +99,5 @@ def test_a_checker_reports_a_mutant(name: MutantName, monkeypatch: pytest.Monkey
 
 
 def test_no_checker_reports_churn_and_lists_without_a_mutant() -> None:
-    result = _run(None, _STACKED, [*_API, Workload(type="churn")], _PAUSED)
+    result = _run(None, _STACKED, [*_API, _CREATE, Workload(type="churn")], _PAUSED)
     assert result.verdict == "pass", result.reason

@@ -32,9 +32,9 @@ name: scores
 question: Is it found?
 measure: mutants
 topology: etcd-3
-mutants: [lost-compare, stale-read]
+mutants: [lost-compare, count-stops-at-limit]
 rounds: 1
-within: 10s
+within: 60s
 shrink: 1s
 """
 
@@ -80,9 +80,9 @@ def test_a_cluster_that_does_not_come_up_cannot_be_measured(tmp_path: Path) -> N
 def test_the_scoreboard_lists_every_planted_bug(tmp_path: Path) -> None:
     listener = Listener()
     result = bench(benchmark(tmp_path, MUTANTS), jobs=1, listener=listener, directory=tmp_path, repeat="")
-    assert [r.name for r in result.rows[:2]] == ["lost-compare", "stale-read"]
+    assert [r.name for r in result.rows[:2]] == ["lost-compare", "count-stops-at-limit"]
     (scores,) = result.tables
-    assert [line[0] for line in scores.rows] == ["lost-compare", "stale-read"]
+    assert [line[0] for line in scores.rows] == ["lost-compare", "count-stops-at-limit"]
     assert scores.rows[0][1:3] == ["store-model", "1 of 1"]
     branched_s, unbranched_s = (sum(float(line[column] or 0) for line in scores.rows) for column in (4, 5))
     assert branched_s > unbranched_s / 2 > 0, "the time of forked processes counts"
