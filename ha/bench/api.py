@@ -29,7 +29,7 @@ _NAMES = [f"bench-{i}" for i in range(16)]
 """Each client has its own ConfigMap."""
 _TIMEOUT_S = 60.0
 _Rates = tuple[float, float]
-"""Of a case and of the reference."""
+"""Operations per second of CPU time, for a case and for the reference."""
 
 
 class _Load:

@@ -178,7 +178,7 @@ class PodChange(_Event, frozen=True, tag="pod"):
     cpu_m: int = 0
     """Millicores that its containers request."""
     evicted: bool = False
-    """An eviction, which must respect its disruption budget, is deleting it."""
+    """The Pod is being deleted through the eviction API, which must respect its disruption budget."""
 
     @property
     def is_component(self) -> bool:

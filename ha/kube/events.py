@@ -46,7 +46,7 @@ class EventRecorder:
         type: Literal["Normal", "Warning"] = "Normal",  # noqa: A002  (the API's own word)
         field_path: str = "",
     ) -> None:
-        """Queue an event about an object. Never blocks. `field_path`: the part of it, such as a container."""
+        """Queue an event about an object. Never blocks. `field_path` names the affected part, such as a container."""
         meta = obj["metadata"]
         now = timestamp(self._host.wall_clock())
         self._last_us = max(self._last_us + 1, int(self._host.wall_clock() * 1e6))

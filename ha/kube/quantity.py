@@ -54,7 +54,7 @@ def format_quantity(value: Fraction, *, is_bytes: bool = False) -> str:
 
 
 def canonical_quantity(text: str) -> str | None:
-    """Return a quantity as the API stores it: ``0.5`` becomes ``500m``. None: it is no quantity."""
+    """Return a quantity as the API stores it: ``0.5`` becomes ``500m``. Return None for invalid text."""
     return _canonical(text) if len(text) <= _LENGTH_MAX else None
 
 

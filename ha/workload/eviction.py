@@ -1,4 +1,4 @@
-"""Drains a Deployment again and again: all its Pods are evicted at once, but its disruption budget allows only one.
+"""Drains a Deployment again and again: tries to evict all its Pods at once, while the budget allows only one eviction.
 
 It records no operations. The observer of the cluster sees the evicted Pods, and `ha.check.pods` counts the others.
 """
@@ -18,7 +18,7 @@ from ha.workload.pacing import Arrivals
 from ha.workload.pods import PodClient
 
 _PROBE = {"tcpSocket": {"port": 9376}, "initialDelaySeconds": 1, "periodSeconds": 1}
-"""A new Pod is unready for a second, so that it cannot hide an eviction too many."""
+"""A new Pod is unready for a second, so that a fast replacement cannot hide an exceeded budget."""
 
 
 class Eviction:

@@ -73,7 +73,7 @@ class DeploymentController(Controller):
         return await self._update_status(deployment, new, old)
 
     async def _adopt(self, deployment: Object) -> bool:
-        """Adopt matching ReplicaSets without a controller. Return whether there are any; their change enqueues it."""
+        """Adopt matching orphaned ReplicaSets, which queues the Deployment again. Return whether there are any."""
         orphans = [r for r in self._informers[REPLICA_SET].list() if _may_adopt(deployment, r)]
         if not orphans:
             return False

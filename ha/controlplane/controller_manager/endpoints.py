@@ -43,7 +43,7 @@ class _Endpoint:
     terminating: bool
     ports: _Ports
     hostname: Object
-    """The field with its name below the Service, or nothing."""
+    """``{"hostname": …}`` if the Pod's subdomain is this Service, otherwise empty."""
 
     @property
     def address(self) -> str:

@@ -123,7 +123,7 @@ class Scheduler:
             self._queue.add(key)
 
     def _changes_topology(self, old: Object | None, new: Object) -> bool:
-        """Whether a Pod has new labels, or has arrived on a node while another one waits for such Pods."""
+        """Whether a Pod has new labels, or was bound while an unschedulable Pod depends on where others run."""
         if old is not None and labels_of(old) != labels_of(new):
             return True
         if not new["spec"].get("nodeName") or (old is not None and old["spec"].get("nodeName")):

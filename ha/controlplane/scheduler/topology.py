@@ -26,7 +26,7 @@ class Topology:
         self._required: list[tuple[str, set[str], str]] = []
         """A label, its allowed values, and the reason to exclude the other nodes."""
         self._forbidden: dict[tuple[str, str], str] = {}
-        """The reasons by domain."""
+        """The excluded domains, each with the reason."""
         self._weights: Counter[tuple[str, str]] = Counter()
         self._add_spread(pod, nodes)
         self._add_affinity(pod, nodes)

@@ -3,8 +3,8 @@
 There is no DNS server, because only root may use its port. The kubelet keeps the file of each pod up to date while the
 pod runs. The variables are those of the time when the container starts, as upstream.
 
-The names are those of the cluster DNS: a headless Service has the addresses of its ready Pods, and each of them with a
-host name has a name below the Service. An ExternalName works only if it is such a name.
+The names are those of the cluster DNS: a headless Service resolves to its ready Pods, and ``HOSTNAME.SERVICE`` to one
+of them. An ExternalName works only if it points to a name in the cluster.
 
 Services whose cluster IP no node can listen on are left out. So a simulation has none.
 """

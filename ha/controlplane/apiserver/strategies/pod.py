@@ -185,7 +185,7 @@ def default_pod_spec(spec: Object) -> None:
 
 
 def _drop_empty(obj: Object) -> None:
-    """Remove what clients in Go omit. Otherwise a template that they return would count as a new version."""
+    """Remove the empty fields that Go clients omit. Otherwise a template that they write back would look changed."""
     for field in [field for field, value in obj.items() if value in ([], "") or (field, value) == ("nodeSelector", {})]:
         del obj[field]
 
