@@ -323,7 +323,8 @@ class PeerTransport:
     async def _accept(self, stream: Stream) -> None:
         try:
             decoder = FrameDecoder()
-            with trio.fail_after(self._timing.dial_s):
+            # The first TLS handshake of a peer may outlast its attempt to dial. It makes the next attempt faster.
+            with trio.fail_after(self._timing.dial_s if self._tls is None else self._timing.dead_s):
                 peer = await self._authenticate_dialler(stream, decoder)
             await self._receive(peer, stream, decoder)
         except ProtocolError as error:

@@ -31,6 +31,8 @@ WARM_UP = "warm-up"
 _RECORD_BYTES = 16 * 1024
 _CHUNK_BYTES = 64 * 1024
 """How much is encrypted at once. The buffers of OpenSSL never shrink."""
+_HANDSHAKE_S = 10.0
+"""As in Go's HTTP client."""
 _SESSION_WAIT_S = 0.25
 """After this time the next connection tries a full handshake: the first may have reached a backend that hangs."""
 
@@ -189,15 +191,45 @@ class TlsClient:
             await self._wait_session(server)
             if server in self._sessions:
                 return await self._handshake(transport, server)
-            ended = trio.Event()
-            self._full_handshakes[server] = ended, trio.current_time() + _SESSION_WAIT_S
-            try:
-                return await self._handshake(transport, server)
-            finally:
-                ended.set()
         except BaseException:
             await trio.aclose_forcefully(transport)
             raise
+        return await self._create_session(transport, server)
+
+    async def _create_session(self, transport: SocketStream | RoutedStream, server: Address) -> TlsStream:
+        """Make a full handshake, which continues if the caller is cancelled.
+
+        Otherwise a caller with a short timeout would never get a session on a busy machine, and each of its attempts
+        would add to the load.
+        """
+        ended = trio.Event()
+        self._full_handshakes[server] = ended, trio.current_time() + _SESSION_WAIT_S
+        result: TlsStream | OSError = TimeoutError("no TLS handshake in time")
+        is_wanted = True
+
+        async def run() -> None:
+            nonlocal result
+            try:
+                with trio.move_on_after(_HANDSHAKE_S):
+                    result = await self._handshake(transport, server)
+            except OSError as error:
+                result = error
+            finally:
+                ended.set()
+                if not is_wanted or isinstance(result, OSError):
+                    await trio.aclose_forcefully(transport)
+
+        trio.lowlevel.spawn_system_task(run)
+        try:
+            await ended.wait()
+        except BaseException:
+            is_wanted = False
+            if ended.is_set():
+                await trio.aclose_forcefully(transport)
+            raise
+        if isinstance(result, OSError):
+            raise result
+        return result
 
     async def _wait_session(self, server: Address) -> None:
         """Wait until there is a session, or until it is the turn of this task to create one."""

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from ha.tcp import identity_of
 from ha.world import Address, Credentials, Cut, Identity, Stream
 from ha.world.real.authority import FileAuthority
-from tests.e2e.world.both_worlds import WorldUnderTest, in_both_worlds
+from tests.e2e.world.both_worlds import WorldUnderTest, in_both_worlds, run_in
 
 ALICE = Identity("alice", ("developers", "testers"))
 PORT = 6443
@@ -102,6 +102,28 @@ async def test_stream_survives_a_cancelled_send_but_not_a_reset(world: WorldUnde
     for end in (client, server):
         with pytest.raises(trio.BrokenResourceError):
             await end.receive_some()
+
+
+def test_client_that_gave_up_on_a_slow_server_resumes_the_session(tmp_path: Path) -> None:
+    """Without that, etcd members on a busy machine repeated full handshakes and never connected."""
+
+    async def test(world: WorldUnderTest) -> None:
+        alice, server = _issue(world)
+        listener = await world.host("b").net.listen(PORT, tls=server)
+        net, address = world.host("a").net, Address(world.address("b"), PORT)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(lambda: net.dial(address, tls=alice))
+            first = await listener.accept()
+            await trio.lowlevel.wait_readable(first._transport.socket)
+            nursery.cancel_scope.cancel()
+        assert await first.receive_some() == b""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(lambda: net.dial(address, tls=alice))
+            second = await listener.accept()
+            await second.handshake()
+        assert (second.new_session(), second.identity) == (None, ALICE)
+
+    run_in("real", test, tmp_path)
 
 
 def test_only_the_owner_can_read_keys(tmp_path: Path) -> None:
