@@ -79,17 +79,17 @@ def cases(draw: st.DrawFn, space: Space, seed: int) -> Scenario:
 @st.composite
 def _workloads(draw: st.DrawFn, shape: Topology, past: int) -> list[Workload]:
     if not shape.count("control-plane"):
-        return [_BURSTS if (past + 1) % _BURSTS_EVERY == 0 else draw(_clients("store"))]
-    workloads = [msgspec.structs.replace(draw(_clients("register")), reads="get-and-list")]
+        return [_BURSTS if (past + 1) % _BURSTS_EVERY == 0 else draw(_clients(shape, "store"))]
+    workloads = [msgspec.structs.replace(draw(_clients(shape, "register")), reads="get-and-list")]
     if draw(pick(_USUALLY)):
         workloads.append(Workload(type="churn"))
     if draw(pick(_RARELY)):
-        workloads.append(draw(_clients("create")))
+        workloads.append(draw(_clients(shape, "create")))
     if draw(pick(_USUALLY)):
         scaled = draw(pick(_SCALED_PER_S))
         workloads.append(Workload(type="deployment", replicas=draw(pick(_REPLICAS)), rate_per_s=scaled))
     if draw(pick(_RARELY)):
-        workloads.append(draw(_clients("store")))
+        workloads.append(draw(_clients(shape, "store")))
     return workloads
 
 
@@ -97,15 +97,16 @@ def _workloads(draw: st.DrawFn, shape: Topology, past: int) -> list[Workload]:
 def _observers(draw: st.DrawFn, shape: Topology) -> list[Workload]:
     """Watchers, and locks on a store alone: the wait for their leases is expensive with a control plane."""
     watching = [Workload(type="watch", clients=draw(pick(_WATCHERS)))] if draw(pick(_WATCHED)) else []
-    return [*watching, draw(_clients("lock"))] if shape.store_alone and draw(pick(_LOCKED)) else watching
+    return [*watching, draw(_clients(shape, "lock"))] if shape.store_alone and draw(pick(_LOCKED)) else watching
 
 
 @st.composite
-def _clients(draw: st.DrawFn, type_: str) -> Workload:
+def _clients(draw: st.DrawFn, shape: Topology, type_: str) -> Workload:
     rate = _RATE_PER_S if type_ == "store" else _RATE_OF_API_PER_S
+    slowness = 4 if shape.timings_name == "upstream" else 1  # its schedules last that much longer
     keyed = {} if type_ == "create" else {"keys": draw(pick(_KEYS))}
     clients = draw(pick(_CLIENTS[:2] if type_ == "lock" else _CLIENTS))
-    return msgspec.convert({"type": type_, "clients": clients, "rate": draw(pick(rate)), **keyed}, Workload)
+    return msgspec.convert({"type": type_, "clients": clients, "rate": draw(pick(rate)) / slowness, **keyed}, Workload)
 
 
 def _within_s(shape: Topology) -> float:
