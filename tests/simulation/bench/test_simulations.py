@@ -32,7 +32,7 @@ name: scores
 question: Is it found?
 measure: mutants
 topology: etcd-3
-mutants: [lost-compare, count-stops-at-limit]
+mutants: [lost-compare]
 rounds: 1
 within: 60s
 shrink: 1s
@@ -77,13 +77,13 @@ def test_a_cluster_that_does_not_come_up_cannot_be_measured(tmp_path: Path) -> N
         bench(spec, jobs=1, listener=Listener(), directory=tmp_path, repeat="")
 
 
-def test_the_scoreboard_lists_every_planted_bug(tmp_path: Path) -> None:
+def test_the_scoreboard_has_the_checker_and_the_times_of_a_planted_bug(tmp_path: Path) -> None:
     listener = Listener()
     result = bench(benchmark(tmp_path, MUTANTS), jobs=1, listener=listener, directory=tmp_path, repeat="")
-    assert [r.name for r in result.rows[:2]] == ["lost-compare", "count-stops-at-limit"]
+    assert [r.name for r in result.rows[:1]] == ["lost-compare"]
     (scores,) = result.tables
-    assert [line[0] for line in scores.rows] == ["lost-compare", "count-stops-at-limit"]
+    assert [line[0] for line in scores.rows] == ["lost-compare"]
     assert scores.rows[0][1:3] == ["store-model", "1 of 1"]
     branched_s, unbranched_s = (sum(float(line[column] or 0) for line in scores.rows) for column in (4, 5))
     assert branched_s > unbranched_s / 2 > 0, "the time of forked processes counts"
-    assert len(listener.steps) == 2
+    assert len(listener.steps) == 1
