@@ -31,6 +31,8 @@ from ha.kube.meta import micro_time
 from ha.world import Host
 
 _NAMESPACE = "kube-system"
+_START_S, _START_RETRY_S = 4.0, 0.2
+"""Unlike upstream, a new candidate retries quickly until it sees a holder. Its API server may still be starting."""
 _JITTER = 1.2
 
 
@@ -102,12 +104,15 @@ class LeaderElector:
             raise LostLeaseError(f"lease {self._name}: not renewed for {self._renew_deadline_s} s")
 
     async def _acquire(self) -> None:
+        started_s = trio.current_time()
         while True:
             with trio.move_on_after(self._renew_deadline_s):
                 if await self._try_acquire_or_renew():
                     self.leading = True
                     return
-            await trio.sleep(self._retry_period_s * self._host.random.uniform(1.0, 1.0 + _JITTER))
+            is_starting = not self.holder and trio.current_time() - started_s < _START_S
+            period_s = min(self._retry_period_s, _START_RETRY_S) if is_starting else self._retry_period_s
+            await trio.sleep(period_s * self._host.random.uniform(1.0, 1.0 + _JITTER))
 
     async def _renew_until_lost(self) -> None:
         while True:
