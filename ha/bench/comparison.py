@@ -277,7 +277,7 @@ def _run_full(step: _Step, directory: Path, keep: Callable[[Run, Path], None], r
         return _Figures(undisturbed=[_undisturbed(step, run.result)])
     # A resumed comparison has a new directory next to this one. The path works from both.
     path = Path("..", *directory.parts[-3:])
-    return _Figures(runs=[outages.summarize(run, step.rounds[0], str(path))])
+    return _Figures(runs=[outages.summarize(run, scenario.experiment, step.rounds[0], str(path))])
 
 
 def _run_simulated(session: Session[_Figures], steps: Sequence[_Step]) -> None:
@@ -298,8 +298,8 @@ def _simulate(step: _Step) -> _Figures:
         with unwrapped_errors(), closing(BranchingSimulator()) as simulator:
             if step.is_short:
                 return _Figures(runs=short_rounds.simulate(step.scenarios, step.rounds))
-            runs = (simulator.run(scenario, seed=step.seed) for scenario in step.scenarios)
-            return _Figures(runs=[outages.summarize(run, step.rounds[0]) for run in runs])
+            runs = ((simulator.run(one, seed=step.seed), one.experiment) for one in step.scenarios)
+            return _Figures(runs=[outages.summarize(run, experiment, step.rounds[0]) for run, experiment in runs])
     except (EscapeError, simulation.HungError, NotReadyError, NotSetUpError, NoLeaderSeenError) as error:
         return _without_result(step, str(error))
 
@@ -318,7 +318,7 @@ def _simulate_other(name: str) -> FailureRun:
     paced = scale_times(scenario.experiment, _OTHER_EXPERIMENTS[name])
     experiment = msgspec.structs.replace(paced, workloads=_OTHER_LOAD, observe_s=10.0, expect=Expect())
     run, _ = simulation.run_scenario(msgspec.structs.replace(scenario, experiment=experiment), seed=1)
-    return outages.summarize(run, 0)
+    return outages.summarize(run, experiment, 0)
 
 
 # ---- figures of one step

@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
+from ha.check.availability import unavailability
 from ha.check.redundancy import redundant_at_s
 from ha.check.summary import group_of
-from ha.history import MemberSample, Operation
+from ha.history import MemberSample, Operation, PhaseEvent
 from ha.history.comparison import FailureRun, GroupOutage
-from ha.history.result import FaultRecord, Run, Unavailability, Window
+from ha.history.result import FaultRecord, Run, Window
+from ha.spec import Experiment
 
 _DIGITS = 4
 """Times are rounded to 0.1 ms, which keeps the file of 200 rounds small."""
 
 
-def summarize(run: Run, round_: int, directory: str = "") -> FailureRun:
+def summarize(run: Run, experiment: Experiment, round_: int, directory: str = "") -> FailureRun:
     """Return the figures of a full run."""
     result = run.result
     repaired_s = max(map(_ended_s, result.faults), default=0.0)
@@ -36,7 +38,9 @@ def summarize(run: Run, round_: int, directory: str = "") -> FailureRun:
     )
     if not result.faults or not all(fault.attested for fault in result.faults):
         return figures
-    return with_outages(figures, result.faults, run.operations, result.unavailability)
+    start_s = next(one.at_s for one in run.events if isinstance(one, PhaseEvent) and one.phase == "faults")
+    operations = [one for one in run.operations if one.invoked_s >= start_s]
+    return with_outages(figures, result.faults, operations, Window(start_s, start_s + experiment.duration_s))
 
 
 def _hit_leader(run: Run, fault: FaultRecord) -> bool:
@@ -45,9 +49,12 @@ def _hit_leader(run: Run, fault: FaultRecord) -> bool:
 
 
 def with_outages(
-    run: FailureRun, faults: Sequence[FaultRecord], operations: Sequence[Operation], found: Mapping[str, Unavailability]
+    run: FailureRun, faults: Sequence[FaultRecord], operations: Sequence[Operation], load: Window
 ) -> FailureRun:
     """Return the run with its faults, and the outages of each operation group."""
+    # All runs have the same threshold. In a short round the failure itself would raise an adaptive one.
+    operations = [one for one in operations if one.invoked_s <= load.end_s]
+    found = unavailability(operations, load.start_s, load.end_s, medians=0)
     zero_s = min(fault.injected_s for fault in faults)
     repaired_s = max(map(_ended_s, faults))
 

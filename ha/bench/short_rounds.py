@@ -21,7 +21,6 @@ import trio
 
 from ha.bench.outages import with_outages
 from ha.chaos import Injector
-from ha.check.availability import unavailability
 from ha.check.summary import group_of
 from ha.cluster.cluster import Cluster
 from ha.cluster.plan import plan
@@ -30,6 +29,7 @@ from ha.experiment import worlds
 from ha.experiment.judge import fault_records
 from ha.history import Event, FaultEvent, Operation
 from ha.history.comparison import FailureRun
+from ha.history.result import Window
 from ha.spec import Experiment, Fault, Scenario, rules
 from ha.spec.faults import FAULT_KINDS, INSTANT
 from ha.spec.workloads import WORKLOADS
@@ -37,7 +37,7 @@ from ha.workload import Load
 from ha.world import Host, Random, World, sim
 
 _READY_S = 60.0
-_SUCCESSES = 3
+_SUCCESSES = {"write": 5, "read": 1}
 """An operation group has recovered when this many requests, all sent after the fault, have succeeded."""
 _ELECTIONS_WITHOUT_QUORUM = 3
 """A round that kills the etcd quorum ends after this many election timeouts, unless a write succeeds."""
@@ -162,7 +162,7 @@ class _LoadedCluster:
         killed = {node for one in injected if one.fault == "kill" and not one.processes for node in one.nodes}
         if 2 * len(members - killed) <= len(members) and not served["write"]:
             return trio.current_time() - since_s > _ELECTIONS_WITHOUT_QUORUM * self._timings.etcd_election
-        return all(served[group] >= _SUCCESSES for group in self._groups)
+        return all(served[group] >= _SUCCESSES[group] for group in self._groups)
 
     def _result(self, experiment: Experiment, round_: int, start_s: float, planned: int, leader: str) -> FailureRun:
         end_s = trio.current_time()
@@ -186,7 +186,7 @@ class _LoadedCluster:
         if errors or not faults:
             return run
         operations = [*self._operations, *self.load.outstanding]
-        return with_outages(run, faults, operations, unavailability(operations, start_s, end_s))
+        return with_outages(run, faults, operations, Window(start_s, end_s))
 
 
 def _stages(experiment: Experiment) -> list[tuple[list[Fault], float]]:

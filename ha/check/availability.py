@@ -39,13 +39,18 @@ _MEDIANS = 10
 _MIN_WINDOWS = 20
 
 
-def unavailability(operations: Sequence[Operation], start_s: float, end_s: float) -> dict[str, Unavailability]:
-    """Unavailability within ``[start_s, end_s]``, for each group with a request in that interval."""
+def unavailability(
+    operations: Sequence[Operation], start_s: float, end_s: float, *, medians: int = _MEDIANS
+) -> dict[str, Unavailability]:
+    """Unavailability within ``[start_s, end_s]``, for each group with a request in that interval.
+
+    With `medians` 0, the threshold is always the floor.
+    """
     found = {}
     for group, members in split_by_group(operations).items():
         requested = [o for o in members if o.invoked_s < end_s and _end_s(o) > start_s and not _is_serializable(o)]
         if requested:
-            found[group] = _measure(requested, start_s, end_s, _FLOORS_S.get(group, FLOOR_S))
+            found[group] = _measure(requested, start_s, end_s, _FLOORS_S.get(group, FLOOR_S), medians)
     return found
 
 
@@ -54,11 +59,13 @@ def _is_serializable(operation: Operation) -> bool:
     return isinstance(request, Range) and request.serializable
 
 
-def _measure(requested: Sequence[Operation], start_s: float, end_s: float, floor_s: float) -> Unavailability:
+def _measure(
+    requested: Sequence[Operation], start_s: float, end_s: float, floor_s: float, medians: int
+) -> Unavailability:
     late_success_s = min((_end_s(o) for o in requested if o.outcome == "ok" and _end_s(o) > end_s), default=None)
     windows = _windows(requested, start_s, end_s if late_success_s is None else late_success_s)
     median_s = median(map(_length_s, windows)) if len(windows) >= _MIN_WINDOWS else 0.0
-    threshold_s = min(max(floor_s, _MEDIANS * median_s), CEILING_S)
+    threshold_s = min(max(floor_s, medians * median_s), CEILING_S)
     long = [window for window in windows if _length_s(window) > threshold_s]
     lengths_s = [_length_s(window) for window in long]
     return Unavailability(

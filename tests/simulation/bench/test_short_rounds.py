@@ -17,7 +17,7 @@ def simulate(experiments: list[str], rounds: int) -> list[FailureRun]:
 
 @pytest.fixture(scope="module")
 def failovers() -> list[FailureRun]:
-    return simulate(["kill-etcd-leader"], 6)
+    return simulate(["kill-etcd-leader"], 10)
 
 
 def test_each_round_measures_another_election(failovers: list[FailureRun]) -> None:
