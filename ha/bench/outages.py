@@ -52,7 +52,7 @@ def with_outages(
     run: FailureRun, faults: Sequence[FaultRecord], operations: Sequence[Operation], load: Window
 ) -> FailureRun:
     """Return the run with its faults, and the outages of each operation group."""
-    # All runs have the same threshold. In a short round the failure itself would raise an adaptive one.
+    # Use a fixed threshold. A short round consists mostly of the failure, which would raise an adaptive threshold.
     operations = [one for one in operations if one.invoked_s <= load.end_s]
     found = unavailability(operations, load.start_s, load.end_s, medians=0)
     zero_s = min(fault.injected_s for fault in faults)

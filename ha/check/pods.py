@@ -1,8 +1,8 @@
 """Pods are bound once, run on one node, are replaced if their node is lost, and are complete at the end.
 
 * The node of a Pod never changes once it is set, and no Pod runs on two nodes.
-* A Pod is bound only to a node that has the processors for it. After a fault the scheduler may not know of a recent
-  binding, as upstream. From then on, only Pods count that were bound before this one was created.
+* A Pod is bound only to a node that has enough free CPU for it. After a fault the scheduler may not know of a recent
+  binding, as upstream. From then on, the check counts only the Pods that were bound before this one was created.
 * Two Pods of one name never run at the same time. Only StatefulSets use a name again: it is the identity of a Pod.
 * If a node is killed or paused and stays not Ready, its Pods must run elsewhere in time. This is required only if
   nothing else can delay them: no other fault was in force, all other Nodes were Ready, and one of them accepts the

@@ -23,7 +23,7 @@ _CLAIM = (
     "whole cluster recovers after the last fault."
 )
 _CLIENTS = [(1, 2), (3, 6), (4, 24)]
-"""Few clients soon all wait for a member that is cut off, and nothing reads from it. The rate decides the cost."""
+"""With few clients, all get stuck on a cut-off member, and no new read reaches it. The cost depends on the rate."""
 _RATE_PER_S = [(1, 10.0), (2, 20.0), (3, 50.0)]
 _RATE_OF_API_PER_S = [(1, 10.0), (2, 20.0)]
 """Lower, because requests to the API are expensive to simulate."""
@@ -36,7 +36,7 @@ _WATCHERS = [(4, 5), (1, 12)]
 _BURSTS = Workload(type="put", clients=3, rate_per_s=8.0, batch=128)
 """A member that is away for a second or two then has more events for a watcher than it buffers."""
 _BURSTS_EVERY = 8
-"""Of so many pasts one has bursts. Other bugs rarely show in it."""
+"""One past in this many has bursts. Such a past rarely reveals other bugs."""
 _RARELY = [(7, False), (1, True)]
 _USUALLY = [(1, False), (7, True)]
 
@@ -95,7 +95,7 @@ def _workloads(draw: st.DrawFn, shape: Topology, past: int) -> list[Workload]:
 
 @st.composite
 def _observers(draw: st.DrawFn, shape: Topology) -> list[Workload]:
-    """Watchers, and locks on a store alone: the wait for their leases is expensive with a control plane."""
+    """Draw watchers and lock clients. Clusters with a control plane get no locks: waiting for leases costs too much."""
     watching = [Workload(type="watch", clients=draw(pick(_WATCHERS)))] if draw(pick(_WATCHED)) else []
     return [*watching, draw(_clients(shape, "lock"))] if shape.store_alone and draw(pick(_LOCKED)) else watching
 

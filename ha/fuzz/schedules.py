@@ -273,7 +273,7 @@ def _backlog(draw: st.DrawFn, shape: Topology) -> _Theme:
 
 @st.composite
 def _slow_links(draw: st.DrawFn, shape: Topology) -> _Theme:
-    """Leaders change while messages are slow. States that last for one round trip then meet requests of clients."""
+    """Leaders change while messages are slow. Client requests can then hit states that last only one round trip."""
     unit = unit_s(shape)
     latency_s = round(shape.timings.etcd_election * draw(pick([(1, 0.05), (2, 0.15)])), 6)
     slow = [
@@ -286,7 +286,7 @@ def _slow_links(draw: st.DrawFn, shape: Topology) -> _Theme:
 
 @st.composite
 def _two_leaders(draw: st.DrawFn, shape: Topology) -> _Theme:
-    """The followers take the leader for dead and elect another one at once, before it steps down. This repeats."""
+    """The followers consider the leader dead and elect another one at once, before it steps down. This repeats."""
     unit = unit_s(shape)
     every_s = unit * draw(pick([(1, 3), (1, 4)]))
     refusals = [
@@ -337,7 +337,7 @@ def _power_cuts(draw: st.DrawFn, shape: Topology) -> _Theme:
 
 @st.composite
 def _wrong_clock(draw: st.DrawFn, shape: Topology) -> _Theme:
-    """The clocks of nodes jump forth and back repeatedly."""
+    """The clocks of nodes jump back and forth repeatedly."""
     unit = unit_s(shape)
     of_candidates = [(6, Target(select="control-plane", take="one"))] if shape.count("control-plane") else []
     target = draw(pick([(2, _all("etcd-leader")), (1, _all("etcd")), *of_candidates]))

@@ -17,8 +17,8 @@ from ha.spec.timings import FAST, UPSTREAM
 T = TypeVar("T")
 
 _WHOLE_EVERY = 4
-"""Of so many pasts one has a control plane. A store alone simulates many times faster, and most losses happen there.
-They take turns, because a search of a minute has too few pasts to leave that to chance.
+"""One past in this many has a control plane. A store alone simulates much faster, and most losses happen there.
+The order is fixed, because a search of a minute has too few pasts to leave that to chance.
 """
 _NEARLY_ALWAYS = [(1, False), (49, True)]
 """Shrinking can still choose False."""

@@ -35,7 +35,7 @@ def judge_from_boot(space: Space, seed: int) -> Judged:
 
 def end_past() -> float:
     """End the process that keeps the last past. Return the processor seconds of this process and all its forks."""
-    _simulator.close()  # the time of a process counts for its parent only after its end
+    _simulator.close()  # `os.times` includes a child only after it has exited
     times = os.times()
     return times.user + times.system + times.children_user + times.children_system
 

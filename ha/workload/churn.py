@@ -1,7 +1,7 @@
 """Pods of a Service come and go, so that the scheduler and the controllers of endpoints always have work.
 
 Each Pod requests more than half of a node's processors, and there is one Pod more than there are nodes. So one must
-wait. Every second Pod never becomes ready, so it must get no traffic. The workload records no operations: the observer
+wait. Every other Pod never becomes ready, so it must get no traffic. The workload records no operations: the observer
 of the cluster sees the Pods, and the final inspection the endpoints.
 """
 
