@@ -21,6 +21,7 @@ import msgspec
 from hypothesis import strategies as st
 
 from ha.fuzz.shapes import SOON_COMPACTED, pick, unit_s
+from ha.fuzz.targets import CLOCK_OFFSET, OF_MEMBERS, all_of, draw_target, parameters
 from ha.spec import (
     Component,
     Experiment,
@@ -72,10 +73,6 @@ _LENGTH: _Table = [(2, 0.2), (3, 1.0), (4, 2.0), (3, 4.0), (2, 10.0), (3, None),
 _MOMENT: list[tuple[int, MomentName | None]] = [(12, None), (2, "election"), (1, "snapshot-sent")]
 _INTERVAL: _Table = [(11, None), (1, 4.0), (1, 10.0)]
 """`every`, as a multiple of the length."""
-
-_OF_DISKS = {"slow-disk", "disk-full", "disk-error", "bit-flip", "wipe-disk"}
-_OF_LINKS = {"partition", "reset", "delay", "refuse", "bandwidth"}
-_AMONG_MANY = {"ring-partition", "bridge-partition"}
 
 
 @st.composite
@@ -150,7 +147,7 @@ def _fault(draw: st.DrawFn, shape: Topology, kinds: Sequence[FaultName]) -> Faul
     unit = unit_s(shape)
     at_s = unit * (1 + 4 * draw(pick(_EPOCH)) + draw(pick(_OFFSET)))
     when = draw(pick(_MOMENT))
-    target = draw(_target(shape, kind))
+    target = draw(draw_target(shape, kind))
     length = None if kind in faults.INSTANT else draw(pick(_LENGTH))
     repeats = None if length is None or when is not None else draw(pick(_INTERVAL))
     return Fault(
@@ -160,7 +157,7 @@ def _fault(draw: st.DrawFn, shape: Topology, kinds: Sequence[FaultName]) -> Faul
         when=when,
         for_s=None if length is None else round(unit * length, 6),
         every_s=None if repeats is None or length is None else round(unit * length * repeats, 6),
-        **draw(_details(shape, kind)),
+        **draw(parameters(shape, kind)),
     )
 
 
@@ -240,7 +237,7 @@ def _flapping_members(draw: st.DrawFn, shape: Topology) -> _Theme:
     length_s = unit * draw(pick(_AWAY))
     every_s = length_s * draw(pick(_FLAP_INTERVAL))
     kind = draw(pick(_FLAP_KINDS))
-    target = draw(pick(_OF_MEMBERS if kind == "kill" else _OF_MEMBERS[1:]))
+    target = draw(pick(OF_MEMBERS if kind == "kill" else OF_MEMBERS[1:]))
     if kind == "kill":
         target = msgspec.structs.replace(target, component=draw(pick([(2, None), (1, "etcd")])))
     at_s = 2 * unit
@@ -259,7 +256,7 @@ def _compacted_leader(draw: st.DrawFn, shape: Topology) -> _Theme:
         pick([(2, 3.0), (1, 2.0), (1, 4.0)])
     )  # short enough that clients still wait for their proposals
     cut = Fault(
-        fault="partition", target=_all("etcd-leader"), at_s=2 * unit, for_s=length_s, every_s=length_s + 4 * unit
+        fault="partition", target=all_of("etcd-leader"), at_s=2 * unit, for_s=length_s, every_s=length_s + 4 * unit
     )
     return _Theme([cut], unit * _MAX_LOAD, _FEW_SLOTS)
 
@@ -267,7 +264,7 @@ def _compacted_leader(draw: st.DrawFn, shape: Topology) -> _Theme:
 @st.composite
 def _backlog(draw: st.DrawFn, shape: Topology) -> _Theme:
     """A member is cut off once. When it returns, it applies many changes at once."""
-    target = _all(draw(st.sampled_from(shape.names(shape.etcd_role))))
+    target = all_of(draw(st.sampled_from(shape.names(shape.etcd_role))))
     return _Theme([Fault(fault="partition", target=target, at_s=0.1, for_s=2.0)], slots=[(1, 0)])
 
 
@@ -277,10 +274,10 @@ def _slow_links(draw: st.DrawFn, shape: Topology) -> _Theme:
     unit = unit_s(shape)
     latency_s = round(shape.timings.etcd_election * draw(pick([(1, 0.05), (2, 0.15)])), 6)
     slow = [
-        Fault(fault="delay", target=_all(member), at_s=0.5 * unit, latency_s=latency_s, for_s=20 * unit)
+        Fault(fault="delay", target=all_of(member), at_s=0.5 * unit, latency_s=latency_s, for_s=20 * unit)
         for member in shape.names(shape.etcd_role)[: draw(st.integers(1, 2))]
     ]
-    cut = Fault(fault="partition", target=_all("etcd-leader"), at_s=2 * unit, for_s=3 * unit, every_s=5 * unit)
+    cut = Fault(fault="partition", target=all_of("etcd-leader"), at_s=2 * unit, for_s=3 * unit, every_s=5 * unit)
     return _Theme([*slow, cut], 20 * unit, _FEW_SLOTS)
 
 
@@ -290,10 +287,10 @@ def _two_leaders(draw: st.DrawFn, shape: Topology) -> _Theme:
     unit = unit_s(shape)
     every_s = unit * draw(pick([(1, 3), (1, 4)]))
     refusals = [
-        Fault(fault="refuse", target=_all(side), at_s=unit, for_s=2 * unit, every_s=every_s)
+        Fault(fault="refuse", target=all_of(side), at_s=unit, for_s=2 * unit, every_s=every_s)
         for side in ("etcd-leader", "etcd-followers")
     ]
-    reset = Fault(fault="reset", target=_all("etcd-leader"), at_s=round(1.1 * unit, 6), every_s=every_s)
+    reset = Fault(fault="reset", target=all_of("etcd-leader"), at_s=round(1.1 * unit, 6), every_s=every_s)
     return _Theme([*refusals, reset], 20 * unit, _FEW_SLOTS)
 
 
@@ -314,7 +311,7 @@ def _lost_responses(draw: st.DrawFn, shape: Topology) -> _Theme:
     cut = Fault(
         fault="partition",
         target=Target(select="etcd", take="one"),
-        source=_all("etcd"),
+        source=all_of("etcd"),
         direction="inbound",
         at_s=unit,
         for_s=length_s,
@@ -328,9 +325,9 @@ def _power_cuts(draw: st.DrawFn, shape: Topology) -> _Theme:
     """Many members lose power repeatedly. Their disks are slow, so that much is not synced yet."""
     unit = unit_s(shape)
     latency_s = round(shape.timings.etcd_election * draw(pick([(2, 0.1), (1, 0.3)])), 6)
-    slow = Fault(fault="slow-disk", target=_all("etcd"), at_s=unit, latency_s=latency_s)
+    slow = Fault(fault="slow-disk", target=all_of("etcd"), at_s=unit, latency_s=latency_s)
     length_s, every_s = round(2 * unit, 6), round(draw(pick([(1, 4), (2, 8)])) * unit, 6)
-    target = draw(pick([(3, _all("etcd")), (1, Target(select="etcd", take="majority"))]))
+    target = draw(pick([(3, all_of("etcd")), (1, Target(select="etcd", take="majority"))]))
     cut = Fault(fault="kill", target=target, at_s=2 * unit, for_s=length_s, every_s=every_s)
     return _Theme([slow, cut], unit * _MAX_LOAD, _FEW_SLOTS)
 
@@ -340,14 +337,14 @@ def _wrong_clock(draw: st.DrawFn, shape: Topology) -> _Theme:
     """The clocks of nodes jump back and forth repeatedly."""
     unit = unit_s(shape)
     of_candidates = [(6, Target(select="control-plane", take="one"))] if shape.count("control-plane") else []
-    target = draw(pick([(2, _all("etcd-leader")), (1, _all("etcd")), *of_candidates]))
+    target = draw(pick([(2, all_of("etcd-leader")), (1, all_of("etcd")), *of_candidates]))
     jump = Fault(
         fault="clock-offset",
         target=target,
         at_s=2 * unit,
         for_s=4 * unit,
         every_s=8 * unit,
-        offset_s=draw(pick(_CLOCK_OFFSET)),
+        offset_s=draw(pick(CLOCK_OFFSET)),
     )
     return _Theme([jump], 16 * unit, _FEW_SLOTS)
 
@@ -373,13 +370,13 @@ def _lost_disk(draw: st.DrawFn, shape: Topology) -> _Theme:
     back_s = unit * draw(st.integers(3, 6))
     component: Component | None = draw(pick([(1, None), (2, "etcd")]))
     meet_s = back_s + unit * draw(pick([(2, -0.2), (1, -0.05), (1, 0.05)]))
-    cut = Fault(fault="partition", target=_all(away), at_s=unit, for_s=round(back_s - unit, 6))
+    cut = Fault(fault="partition", target=all_of(away), at_s=unit, for_s=round(back_s - unit, 6))
     wipe_s = round(unit * draw(pick([(2, 0.1), (1, 1.0)])), 6)
     lost = Fault(
         fault="wipe-disk", target=Target(select=emptied, component=component), at_s=round(meet_s, 6), for_s=wipe_s
     )
     gone_s = meet_s + unit * draw(pick([(2, 0.0), (1, 0.1)]))
-    gone = Fault(fault="kill", target=_all(dead), at_s=round(gone_s, 6), for_s=round(unit * draw(pick(_AWAY)), 6))
+    gone = Fault(fault="kill", target=all_of(dead), at_s=round(gone_s, 6), for_s=round(unit * draw(pick(_AWAY)), 6))
     return _Theme([cut, lost, gone], back_s + 6 * unit, _FEW_SLOTS)
 
 
@@ -403,116 +400,3 @@ def _lost_node(draw: st.DrawFn, shape: Topology) -> _Theme:
     target = Target(select=_role_of_pods(shape), take="one")
     lost = Fault(fault=draw(pick(_LOSSES)), target=target, at_s=unit, for_s=unit * _NODE_LOST)
     return _Theme([lost], unit * (2 + _NODE_LOST), _FEW_SLOTS)
-
-
-# ---- targets
-
-
-@st.composite
-def _target(draw: st.DrawFn, shape: Topology, kind: FaultName) -> Target:
-    if kind in _AMONG_MANY:
-        enough = shape.count(shape.etcd_role) >= faults.FAULT_KINDS[kind].min_nodes
-        return draw(pick([(4, _all("etcd")), (1, _all("all"))] if enough else [(1, _all("all"))]))
-    if kind in _OF_DISKS:
-        table = _of_members(shape)
-    else:
-        all_nodes = _all("etcd") if kind in _OF_LINKS and not shape.count("control-plane") else None
-        table = [(weight, target) for weight, target in _targets(shape) if target != all_nodes]
-    target = draw(pick(table))
-    if kind in _OF_DISKS:
-        return msgspec.structs.replace(target, component=draw(pick([(1, None), (1, "etcd")])))
-    if kind in faults.OF_PROCESSES:
-        return msgspec.structs.replace(target, component=draw(pick(_components(shape))))
-    return target
-
-
-def _all(select: str) -> Target:
-    return Target(select=select)
-
-
-_OF_MEMBERS = [
-    (3, _all("etcd")),
-    (3, _all("etcd-leader")),
-    (3, Target(select="etcd", take="one")),
-    (1, Target(select="etcd", take="majority")),
-    (1, _all("etcd-followers")),
-]
-
-
-def _of_members(shape: Topology) -> list[tuple[int, Target]]:
-    return [
-        *((1, _all(node)) for node in shape.names(shape.etcd_role)),
-        (8, _all("etcd-leader")),
-        (4, _all("etcd-followers")),
-        (1, Target(select="etcd", take="one")),
-        (1, Target(select="etcd", take="minority")),
-        (3, Target(select="etcd", take="majority")),
-        (3, _all("etcd")),
-    ]
-
-
-def _targets(shape: Topology) -> list[tuple[int, Target]]:
-    targets = _of_members(shape)
-    if not shape.count("control-plane"):
-        return targets
-    named = [*shape.names("control-plane"), *shape.names("worker"), *shape.names("load-balancer")]
-    return [
-        *targets,
-        *((1, _all(node)) for node in named),
-        (2, _all("scheduler-leader")),
-        (2, _all("controller-manager-leader")),
-        (1, Target(select="control-plane", take="one")),
-        (1, _all("control-plane")),
-        (1, Target(select="worker", take="one")),
-        (1, _all("all")),
-    ]
-
-
-def _components(shape: Topology) -> list[tuple[int, Component | None]]:
-    """None: the whole node."""
-    if not shape.count("control-plane"):
-        return [(4, None), (3, "etcd"), (1, "kubelet")]
-    return [
-        (6, None),
-        (4, "etcd"),
-        (2, "kube-apiserver"),
-        (1, "kube-scheduler"),
-        (1, "kube-controller-manager"),
-        (1, "cloud-controller-manager"),
-        (1, "kube-proxy"),
-        (1, "kubelet"),
-    ]
-
-
-# ---- parameters
-
-
-def _details(shape: Topology, kind: FaultName) -> st.SearchStrategy[dict[str, Any]]:
-    """The other parameters of a kind of fault."""
-    latency = pick(_LATENCY).map(lambda elections: round(elections * shape.timings.etcd_election, 6))
-    fields: dict[str, dict[str, st.SearchStrategy[Any]]] = {
-        "partition": {"direction": pick(_DIRECTION), "source": pick(_sources(shape))},
-        "delay": {"latency_s": latency, "jitter_s": st.none() | latency},
-        "slow-disk": {"latency_s": latency},
-        "bandwidth": {"bytes_per_s": pick(_BANDWIDTH)},
-        "clock-offset": {"offset_s": pick(_CLOCK_OFFSET)},
-        "clock-rate": {"rate": pick(_CLOCK_RATE)},
-    }
-    return st.fixed_dictionaries(fields.get(kind, {}))
-
-
-_DIRECTION = [(3, None), (1, "inbound"), (1, "outbound")]
-_LATENCY = [(1, 0.1), (1, 0.5), (1, 1.0), (1, 2.0)]
-"""In election timeouts."""
-_BANDWIDTH = [(1, 100_000.0), (1, 20_000.0), (1, 5_000.0)]
-_CLOCK_OFFSET = [(1, 1.0), (1, -1.0), (1, 30.0), (1, -30.0), (1, 3600.0)]
-_CLOCK_RATE = [(1, 2.0), (1, 0.5), (1, 1.1), (1, 10.0)]
-
-
-def _sources(shape: Topology) -> list[tuple[int, Target | None]]:
-    """The other side of a partition. None: all other nodes."""
-    sources: list[tuple[int, Target | None]] = [(6, None), (1, _all("etcd-leader")), (1, _all("etcd"))]
-    sources += [(1, _all(node)) for node in shape.names(shape.etcd_role)[:3]]
-    if shape.count("load-balancer"):
-        sources.append((1, _all("load-balancer")))
-    return sources
