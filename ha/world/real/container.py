@@ -2,7 +2,8 @@
 
 A user namespace gives this process the rights that mounts need (user_namespaces(7)). The commands see the programs of
 the machine, such as ``/usr`` and ``/etc``, through overlays: what they write goes to the disk of this process. Every
-other directory is empty, as in a small image. So no command reads or changes the files of the user.
+other directory is empty, as in a small image. So no command changes the files of the user by accident. A hostile
+command can escape: it keeps its capabilities in the namespace.
 
 The first process of the PID namespace only waits for the end of this process. When it ends, the kernel kills every
 command, with all that they started in the background.
