@@ -4,7 +4,7 @@ name: stacked-or-external
 question: What does each failure cost the users of a cluster, with stacked and with external etcd?
 measure: comparison
 of: [stacked-3, external-3]
-rounds: 12
+rounds: 10
 full_rounds: 2
 pace: 0.4
 failures:
@@ -26,5 +26,5 @@ workloads:
   - {type: register, clients: 16, rate: 30, keys: 10}
   - {type: cached-read, rate: 30}
   - {type: service, rate: 50}
-  - {type: rollout, replicas: 1}
-  - {type: replacement, replicas: 2}
+  - {type: rollout, replicas: 1, rate: 0.7}
+  - {type: replacement, replicas: 2, rate: 0.7}

@@ -17,7 +17,7 @@ from ha.spec import Experiment, Fault, Scenario, Target, Topology, Workload
 from ha.spec.override import override_topology
 
 _KILL_S = 0.5
-_TAKEOVER_S = 2.0
+_TAKEOVER_S = 1.5
 """With `fast` timings. The slowest survivor is a load balancer that must notice a dead API server."""
 _OBSERVED_S = 1.0
 _LOAD = [

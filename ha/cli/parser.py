@@ -116,7 +116,7 @@ def _compare(commands: _Commands[argparse.ArgumentParser]) -> None:
         "comparison.csv. Exit code: 0 finished, 1 a run violated an invariant, 2 bad input, 3 no result.",
     )
     parser.add_argument("topologies", nargs="+", metavar="TOPOLOGY", help="a file or a catalogue name (see ha list)")
-    parser.add_argument("--rounds", type=_positive, metavar="N", help="how often to inject each failure (default: 12)")
+    parser.add_argument("--rounds", type=_positive, metavar="N", help="how often to inject each failure (default: 10)")
     parser.add_argument("--quick", action="store_true", help="one round of the four most important failures")
     parser.add_argument("--world", choices=get_args(WorldName), help="sim: in virtual time (default: real)")
     _cluster_options(parser)

@@ -63,6 +63,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     def spread(self) -> str:
         """The range over the rounds. Empty if all are equal."""
         lengths_s = self.lengths_s
+        if self.survives and (down := sum(outage.until_repair for outage in self.outages)):
+            return f"down until repair in {text.plural(down, 'round')}"
         if not lengths_s or max(lengths_s) == min(lengths_s):
             return ""
         longest = text.seconds(max(lengths_s))

@@ -286,7 +286,8 @@ def _limits(result: ComparisonResult) -> Markup:
     if short:
         limits.append(
             f"From round {min(short) + 1} on, rounds are short: they measure only writes and consistent reads, and "
-            "their history is not checked. An interval from only a few full rounds is too narrow."
+            "their history is not checked. They miss outages after the failover, such as those during the repair. "
+            "An interval from only a few full rounds is too narrow."
         )
     return el("ul", [el("li", limit) for limit in limits])
 

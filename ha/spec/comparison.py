@@ -19,8 +19,10 @@ from ha.spec.workloads import WORKLOADS, check_workload_fields
 
 _RATE_FACTORS = {"fast": 1.0, "upstream": 0.2}
 """By timings. Runs with upstream timings take ten times as long, but a tenth of the rate would miss short outages."""
-_UNDISTURBED_S = 0.5
-"""How long the clients run before the first fault, with fast timings."""
+_SIMULATED_RATE_FACTOR_MAX = 0.5
+"""Requests are a large part of the cost of a simulation."""
+_UNDISTURBED_S = {"real": 1.3, "sim": 0.5}
+"""How long the clients run before the first fault, with fast timings. Real processes are slow at first."""
 _OBSERVE_S = 0.05
 """Interval at which the cluster is observed, with fast timings."""
 
@@ -64,7 +66,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Meta(
             min_length=1,
             description="The clients of every run, with rates for fast timings. With upstream timings the rates "
-            "are a fifth.",
+            "are a fifth. Simulations with fast timings halve them.",
         ),
     ]
     pace: Annotated[
@@ -109,13 +111,15 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         experiment = self.experiments[failure.experiment_on(shape)]
         slower = time_factor("fast", nearest_preset(shape.timings))
         rate_factor = _RATE_FACTORS[nearest_preset(shape.timings)]
+        if self.world == "sim":
+            rate_factor = min(rate_factor, _SIMULATED_RATE_FACTOR_MAX)
         workloads = [
             msgspec.structs.replace(one, rate_per_s=None if one.pace_per_s is None else one.pace_per_s * rate_factor)
             for one in self.workloads
         ]
         paced = scale_times(fit_timings(experiment, shape), self.pace)
         compared = msgspec.structs.replace(
-            _begin_faults_at(paced, _UNDISTURBED_S * slower),
+            _begin_faults_at(paced, _UNDISTURBED_S[self.world] * slower),
             workloads=workloads,
             observe_s=_OBSERVE_S * slower,
             expect=Expect(),
