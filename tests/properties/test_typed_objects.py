@@ -41,6 +41,8 @@ async def write_all(kind: Kind, objects: list[Object]) -> int:
 def test_typed_object_is_stored_or_invalid(kind: Kind, seed: int) -> None:
     objects = [draw_object(kind, seed + i) for i in range(20)]
     for obj in objects:
-        assert decode(kind, obj) == (obj, [])
+        decoded, unknown = decode(kind, obj)  # quantities that are numbers become strings
+        assert unknown == []
+        assert decode(kind, decoded) == (decoded, [])
     with deterministic(seed=0):
         assert trio.run(write_all, kind, objects, clock=SimClock()) > 0

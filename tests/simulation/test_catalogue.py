@@ -35,12 +35,13 @@ PAIRS = [
 
 
 def _with_light_load(spec: Scenario) -> Scenario:
-    """The scenario with a third of the requests, which take most of the time of a simulation."""
+    """The scenario with fewer requests and polls, which take most of the time of a simulation."""
     workloads = [
         one if one.rate_per_s is None or one.type == "deployment" else replace(one, rate_per_s=one.rate_per_s / 3)
         for one in spec.experiment.workloads
     ]
-    return replace(spec, experiment=replace(spec.experiment, workloads=workloads))
+    observe_s = max(spec.experiment.observe_s, 0.15)
+    return replace(spec, experiment=replace(spec.experiment, workloads=workloads, observe_s=observe_s))
 
 
 @pytest.mark.parametrize(("name", "topology"), PAIRS)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -25,6 +27,17 @@ def ha(
         cwd=cwd,
         check=False,
     )
+
+
+def passing_run(file: str | Path, directory: Path, *, seed: int) -> dict:
+    """Return the result of a run that must pass. Repeat it if other tests kept the machine too busy for a verdict."""
+    for _ in range(4):
+        shutil.rmtree(directory, ignore_errors=True)
+        done = ha("run", file, "--json", "--seed", str(seed), "--out", directory)
+        if done.returncode != 3 or "too busy" not in done.stdout + done.stderr:
+            break
+    assert done.returncode == 0, done.stdout + done.stderr
+    return json.loads(done.stdout)
 
 
 def start(*arguments: str | Path) -> subprocess.Popen[bytes]:

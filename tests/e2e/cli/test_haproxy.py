@@ -12,7 +12,7 @@ import pytest
 
 from ha.history.result import Result
 from ha.report import text
-from tests.e2e.cli.ha import ha, processes_of, wait_gone
+from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
 from tests.unit.balancer.test_haproxy import haproxy_binary
 
@@ -50,9 +50,7 @@ def done(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict, Path]:
     directory = tmp_path_factory.mktemp("real-haproxy")
     file = directory / "scenario.yaml"
     file.write_text(SCENARIO)
-    ran = ha("run", file, "--json", "--seed", "3", "--out", directory / "run")
-    assert ran.returncode == 0, ran.stdout + ran.stderr
-    return json.loads(ran.stdout), directory / "run"
+    return passing_run(file, directory / "run", seed=3), directory / "run"
 
 
 def test_everything_holds_and_every_fault_is_attested(done: tuple[dict, Path]) -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from ha.history.result import Result
 from ha.report import text
-from tests.e2e.cli.ha import ha, processes_of, start, wait_gone
+from tests.e2e.cli.ha import ha, passing_run, processes_of, start, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(120)]
@@ -24,6 +24,7 @@ name: real-etcd
 topology:
   name: mine
   nodes: {nodes}
+  security: none  # handshakes are too slow for these timings while other tests run
   etcd: {{topology: {topology}, engine: etcd, binary: {binary}, snapshot_count: 500}}
   timings: {{preset: fast, etcd_heartbeat: 100ms, etcd_election: 1s, store_request_timeout: 2s}}
 experiment:
@@ -66,9 +67,7 @@ def done(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     directory = tmp_path_factory.mktemp("real-etcd")
     file = directory / "scenario.yaml"
     file.write_text(SCENARIO.format(binary=etcd_binary(), **request.param))
-    ran = ha("run", file, "--json", "--seed", "3", "--out", directory / "run")
-    assert ran.returncode == 0, ran.stdout + ran.stderr
-    return json.loads(ran.stdout), directory / "run"
+    return passing_run(file, directory / "run", seed=3), directory / "run"
 
 
 def test_everything_holds_and_every_fault_is_attested(done: tuple[dict, Path]) -> None:

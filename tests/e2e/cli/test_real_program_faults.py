@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.cli.ha import ha, processes_of, wait_gone
+from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
 from tests.unit.balancer.test_haproxy import haproxy_binary
 
@@ -70,9 +70,7 @@ def run(tmp_path: Path, scenario: dict[str, str]) -> tuple[dict, list[dict]]:
     """Run a scenario. Returns its result and its events."""
     file = tmp_path / "scenario.yaml"
     file.write_text(SCENARIO.format(**scenario))
-    ran = ha("run", file, "--json", "--seed", "3", "--out", tmp_path / "run")
-    assert ran.returncode == 0, ran.stdout + ran.stderr
-    result = json.loads(ran.stdout)
+    result = passing_run(file, tmp_path / "run", seed=3)
     assert all(fault["attested"] and fault["evidence"] for fault in result["faults"])
     assert processes_of(tmp_path) == []
     return result, [json.loads(line) for line in (tmp_path / "run" / "events.jsonl").read_text().splitlines()]

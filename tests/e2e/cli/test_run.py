@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import random
-import shutil
 import signal
 import time
 import xml.etree.ElementTree as ET
@@ -12,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.cli.ha import ha, processes_of, start, wait_gone
+from tests.e2e.cli.ha import ha, passing_run, processes_of, start, wait_gone
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
@@ -22,14 +21,8 @@ def default_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict[str, obj
     """The result, the run directory and the duration of one default run."""
     directory = tmp_path_factory.mktemp("run") / "stacked-3"
     begun = time.monotonic()
-    for _ in range(4):  # a run is inconclusive where other tests keep the machine too busy
-        shutil.rmtree(directory, ignore_errors=True)
-        done = ha("run", "topologies/stacked-3.yaml", "--json", "--seed", "1", "--out", directory)
-        if done.returncode != 3 or "too busy" not in done.stdout:
-            break
-    taken_s = time.monotonic() - begun
-    assert done.returncode == 0, done.stdout + done.stderr
-    return json.loads(done.stdout), directory, taken_s
+    result = passing_run("topologies/stacked-3.yaml", directory, seed=1)
+    return result, directory, time.monotonic() - begun
 
 
 def test_default_run_passes_with_evidence(default_run: tuple[dict, Path, float]) -> None:
@@ -120,9 +113,7 @@ def test_second_ctrl_c_stops_immediately(tmp_path: Path) -> None:
 
 def test_store_without_control_plane_is_checked_against_its_model(tmp_path: Path) -> None:
     out = tmp_path / "run"
-    done = ha("run", "etcd-3", "--json", "--seed", "5", "--out", str(out), home=tmp_path)
-    assert done.returncode == 0, done.stdout + done.stderr
-    result = json.loads(done.stdout)
+    result = passing_run("etcd-3", out, seed=5)
     held = {claim["checker"] for claim in result["claims"] if claim["held"]}
     assert {"store-model", "leases", "leaders", "convergence"} <= held
     assert not {"watch-cache", "pods"} & held

@@ -23,7 +23,8 @@ HELM = """
 helm create chart => Creating
 sed -i '/httpGet:/i\\  periodSeconds: 1' chart/values.yaml =>
 helm install app chart --wait => deployed
-helm test app => Succeeded
+# As in Kubernetes, kube-proxy may forward to a ready Pod up to a second later.
+helm test app =~ Succeeded
 helm upgrade app chart --set replicaCount=2 => REVISION: 2
 helm rollback app 1 => success
 helm uninstall app => uninstalled

@@ -48,8 +48,8 @@ def test_a_node_describes_its_machine(kubectl: Client) -> None:
     assert facts["Machine ID"]
     assert facts["Boot ID"]
     assert facts["memory"].endswith("Ki")
-    (allocated,) = [line for line in lines if re.match(r"cpu +\d+m", line)]
-    assert allocated.split()[1] == "650m"
+    requests = [line.split()[2] for line in lines if line.startswith("kube-system ")]  # other tests also run Pods
+    assert sum(int(cpu.removesuffix("m")) for cpu in requests) == 650
 
 
 def test_workloads(kubectl: Client, name: str) -> None:
