@@ -46,7 +46,7 @@ from ha.spec import Fault, Topology, rules
 from ha.spec.problems import Problems
 from ha.world import Address, Dialler, Host, Listener
 
-_RENDER_S = 0.2
+_RENDER_S = 0.5
 _HEARTBEAT_S = 5.0
 _METRICS_TIMEOUT_S = 1.0
 _GRACE_S = 10.0

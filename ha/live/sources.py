@@ -21,10 +21,10 @@ from ha.spec import Workload
 from ha.workload import Arrivals, Load, NotSetUpError
 from ha.world import Host
 
-_POLL_S, _CALM_POLL_S = 0.05, 1.0
-_POLL_SHARE = 0.2
+_POLL_S, _CALM_POLL_S = 0.1, 1.0
+_POLL_SHARE = 0.4
 """Between these limits, the pause between polls is this share of the time since a fault was injected or undone."""
-_BURST_S, _BURST_FACTOR = 2.0, 5
+_BURST_S, _BURST_FACTOR = 0.5, 5
 """After a fault was injected, clients multiply their rate for this time."""
 _API_CLIENTS = (
     Workload(type="register", clients=16, rate_per_s=6, keys=32),
