@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from statistics import median
+from statistics import median_high
 
 import msgspec
 from rich.console import Group, RenderableType
@@ -39,7 +39,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def median_s(self) -> float:
-        return median(self.lengths_s)
+        """The higher of two middle values. Their mean would be wrong if one is 0, which stands for no outage."""
+        return median_high(self.lengths_s)
 
     @property
     def until_repair(self) -> bool:

@@ -52,7 +52,7 @@ def strips(rows: Sequence[Row]) -> Markup:
 def moments(name: str, at_s: Sequence[float], end_s: float) -> Markup:
     """Draw when an event happened in each round, as a lane of a timeline from 0 to `end_s`."""
     label = f"{name}: {', '.join(map(text.seconds, at_s))}"
-    middle = el("div", text.seconds(statistics.median(at_s)), class_="lane-figure")
+    middle = el("div", text.seconds(statistics.median_high(at_s)), class_="lane-figure")
     return _lane(name, dot_strip(label, at_s, end_s), middle)
 
 
@@ -63,7 +63,7 @@ def dot_strip(label: str, values: Sequence[float], end: float) -> Markup:
         return f"{100 * value / end:.1f}%"
 
     distinct = {percent(value): value for value in values}
-    return _svg(label, _dots(list(distinct.values()), statistics.median(values), percent, "d-ours"))
+    return _svg(label, _dots(list(distinct.values()), statistics.median_high(values), percent, "d-ours"))
 
 
 class _Scale:
