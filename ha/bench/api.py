@@ -1,4 +1,4 @@
-"""What an API server delivers per second of its own CPU time: cached reads, writes, and events of watches.
+"""Measure the cached reads, writes and watch events that an API server handles per CPU second.
 
 CPU time hardly depends on the speed of the clients, or on other load of the machine. It excludes the store. The
 reference is the cheapest request of the same server, ``/livez``, which costs only the connection and HTTP.

@@ -1,4 +1,4 @@
-"""What the clients noticed of one failure in a comparison. Times count from the first fault."""
+"""Compute the outages that one failure causes in a comparison. Times count from the first fault."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What API server and kubelet share about the tokens of ServiceAccounts."""
+"""Definitions for ServiceAccount tokens, shared by the API server and the kubelet."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a pod worker remembers about a container from one attempt to the next."""
+"""The state of a container that a pod worker keeps across restarts."""
 
 from __future__ import annotations
 
