@@ -24,6 +24,8 @@ from ha.world import Address, Credentials, Host, Stream, with_tls
 
 _RECHECK_S = 0.1
 """Delay before the next check of a backend whose last check disagrees with its state."""
+_START_S = 4.0
+"""For this long, a new balancer also rechecks backends that were never up. They may still be starting."""
 
 _Positive = Annotated[float, Meta(gt=0)]
 _Count = Annotated[int, Meta(ge=1)]
@@ -96,6 +98,7 @@ class _Balancer:
         client = http.Client(net, backend.address, headers={"user-agent": "ha-balancer"}, max_idle=0)
         interval_s = self._config.check_interval_s
         recheck_s = min(interval_s / 4, _RECHECK_S)
+        start_ends_s = trio.current_time() + _START_S
         while True:
             started_s = trio.current_time()
             recheck = self._recheck[backend] = trio.Event()
@@ -105,7 +108,8 @@ class _Balancer:
             is_settled = result is not None and result.state == backend.state
             await trio.sleep_until(started_s + recheck_s)
             if is_settled:
-                with trio.move_on_at(started_s + interval_s):
+                is_starting = not backend.checks_ok and started_s < start_ends_s
+                with trio.move_on_at(started_s + (min(interval_s, _RECHECK_S) if is_starting else interval_s)):
                     await recheck.wait()
 
     def _record_check(self, backend: Backend, result: CheckResult) -> None:

@@ -23,7 +23,7 @@ import msgspec
 import trio
 
 from ha.balancer.balancer import Config as BalancerConfig
-from ha.world import Host, external_source
+from ha.world import Credentials, Host, external_source
 
 STATISTICS = "/stats;csv"
 """The path of the statistics that `parse_statistics` reads."""
@@ -38,6 +38,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     binary: str
     """Path of the executable."""
     balancer: BalancerConfig
+    stats_tls: Credentials | None = None
+    """TLS for the statistics port. Without client certificates, every user of the machine could read it."""
 
 
 class BackendState(NamedTuple):
@@ -47,15 +49,16 @@ class BackendState(NamedTuple):
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Replace this process with HAProxy. Raises OSError if the executable cannot run."""
-    await host.disk.replace(_FILE, configuration(config.balancer, host.address, host.subnet).encode())
+    text = configuration(config.balancer, host.address, host.subnet, config.stats_tls)
+    await host.disk.replace(_FILE, text.encode())
     argv = [config.binary, "-db", "-f", _FILE]
     host.log("executing HAProxy", argv=argv)
     task_status.started()
     host.processes.execute(argv)
 
 
-def configuration(config: BalancerConfig, address: str, subnet: str) -> str:
-    """The configuration file, for HAProxy 2.2 or newer on a node with this address and subnet."""
+def configuration(config: BalancerConfig, address: str, subnet: str, stats_tls: Credentials | None = None) -> str:
+    """The configuration file, for HAProxy 2.4 or newer on a node with this address and subnet."""
     interval_ms, timeout_ms = _ms(config.check_interval_s), _ms(config.check_timeout_s)
     recheck_ms = min(_RECHECK_MS, max(1, interval_ms // 4))
     tls, up_interval_ms = "", interval_ms
@@ -63,10 +66,14 @@ def configuration(config: BalancerConfig, address: str, subnet: str) -> str:
         # TLS 1.2 resumes sessions cheaply: see `ha.world.real.tls`.
         tls = f" check-ssl ssl-max-ver TLSv1.2 verify required ca-file {quote(config.check_tls.authority)}"
         up_interval_ms = max(interval_ms, timeout_ms)  # HAProxy also uses it as the timeout of the handshake
+    guard = ""
+    if stats_tls is not None:
+        guard = f" ssl crt {quote(stats_tls.certificate)} verify required ca-file {quote(stats_tls.authority)}"
     servers = "\n".join(f"    server {name} {backend} check{tls}" for name, backend in config.backends.items())
     return f"""\
 global
     nbthread 1
+    ssl-load-extra-del-ext  # the key of NAME.crt is in NAME.key
 
 defaults
     mode tcp
@@ -96,7 +103,7 @@ rise {config.rise} observe layer4 error-limit 1 on-error fail-check on-marked-do
 
 frontend statistics
     mode http
-    bind {address}:{config.stats_port}
+    bind {address}:{config.stats_port}{guard}
     timeout client {_ms(config.close_timeout_s)}ms
     monitor-uri /readyz
     stats enable

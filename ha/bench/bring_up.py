@@ -92,7 +92,7 @@ def _table(spec: BringUp, session: Session[_Figures]) -> FigureTable:
     ]
     return FigureTable(
         title="Seconds until all of them were ready",
-        note="Medians over the rounds, sampled every 25 ms. Store: every member follows a leader.",
+        note="Medians over the rounds, sampled every 100 ms. Store: every member follows a leader.",
         columns=["", "", *phases],
         figures_from=2,
         rows=rows,

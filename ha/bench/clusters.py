@@ -21,7 +21,8 @@ from ha.spec import Topology, benchmarks
 from ha.world import Host, World
 
 _READY_S = 120.0
-_POLL_S = 0.025
+_POLL_S = 0.1
+"""More frequent polls slow down the start that they observe."""
 _SEED = 1
 
 

@@ -140,9 +140,6 @@ class _HollowHost:
     def secret_bytes(self, count: int) -> bytes:
         return self.real.secret_bytes(count)
 
-    def actual_port(self, port: int) -> int:
-        return self.real.actual_port(port)
-
     def wall_clock(self) -> float:
         return self.real.wall_clock()
 

@@ -3,6 +3,8 @@
 The figures are proportional set sizes: processes that share a page each count their share, so that the sum is what the
 machine provides. They are read when the cluster has become ready, and again when every API server has the new
 ConfigMaps in its cache. Clusters run one at a time, so that each has all memory and cores.
+
+The whole cluster includes its supervisor, which is this process.
 """
 
 from __future__ import annotations
@@ -35,8 +37,8 @@ _TIMEOUT_S = 10.0
 _FILL_S = 120.0
 _RETRY_S = 0.1
 _EXISTS = 409
-_SUPERVISOR = "world/supervisor"
-"""This process, which is not part of the cluster."""
+_FIRST = "metadata.name=bench-0"
+"""Selects one object. Listing all would add to the memory of this process, which is measured too."""
 _WHOLE, _MEMBER = "whole cluster", "etcd"
 _IDLE, _FULL = "idle", "full"
 _OURS, _ETCD = "ours", "with etcd"
@@ -87,10 +89,10 @@ async def _fill(up: RunningCluster, spec: Memory) -> None:
             async with trio.open_nursery() as nursery:
                 for _ in range(min(_CLIENTS, spec.objects)):
                     nursery.start_soon(create)
-            newest = (await client.list(CONFIG_MAP, "default")).resource_version
+            newest = (await client.list(CONFIG_MAP, "default", field_selector=_FIRST)).resource_version
         for address in up.layout.api_servers.values():
             async with aclosing(_client(up, address)) as each:
-                await each.list(CONFIG_MAP, "default", resource_version=newest)
+                await each.list(CONFIG_MAP, "default", resource_version=newest, field_selector=_FIRST)
         return
     raise CannotMeasureError(f"{up.engine}: {spec.objects} objects were not created within {_FILL_S:g} s")
 
@@ -117,8 +119,7 @@ async def _create(client: KubeClient, name: str, data: str) -> None:
 def _by_kind(sizes: Mapping[str, int]) -> _Sizes:
     kinds = defaultdict[str, list[float]](list)
     for process, size in sizes.items():
-        if process != _SUPERVISOR:
-            kinds[process.rpartition("/")[2]].append(size / _MIB)
+        kinds[process.rpartition("/")[2]].append(size / _MIB)
     whole = sum(map(sum, kinds.values()))
     return {_WHOLE: whole} | {kind: mean(each) for kind, each in sorted(kinds.items())}
 
@@ -127,13 +128,14 @@ def _summarize(spec: Memory, session: Session[_Figures]) -> Measured:
     (case,) = session.measured
     rounds = session.figures(case)
     names = {_IDLE: "idle", _FULL: f"with {spec.objects:,} objects"}
+    targets = {_IDLE: spec.idle_at_most_mib, _FULL: spec.total_at_most_mib}
     rows = [
         row(
             f"{'one etcd member' if kind == _MEMBER else kind}, {names[state]}",
             "MiB",
             [figures[_OURS][state][kind] for figures in rounds],
             [figures[_ETCD][state][kind] for figures in rounds],
-            at_most=spec.total_at_most_mib if (kind, state) == (_WHOLE, _FULL) else None,
+            at_most=targets[state] if kind == _WHOLE else None,
         )
         for kind in (_WHOLE, _MEMBER)
         for state in (_IDLE, _FULL)

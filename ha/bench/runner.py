@@ -4,40 +4,30 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Any
 
 import msgspec
 
-from ha.bench import (
-    api,
-    bring_up,
-    checker,
-    failover,
-    load_balancer,
-    memory,
-    mutants,
-    scale,
-    simulation_speed,
-    store_throughput,
-)
 from ha.bench.measure import InterruptedBenchmarkError, Listener, Measure, Session
 from ha.experiment import environment
 from ha.history.benchmark import BenchmarkResult
 from ha.spec import Benchmark
 from ha.spec.benchmarks import MeasureName
 
-MEASURES: dict[MeasureName, Measure] = {
-    "api": api.MEASURE,
-    "bring-up": bring_up.MEASURE,
-    "checker": checker.MEASURE,
-    "failover": failover.MEASURE,
-    "load-balancer": load_balancer.MEASURE,
-    "memory": memory.MEASURE,
-    "mutants": mutants.MEASURE,
-    "scale": scale.MEASURE,
-    "simulation-speed": simulation_speed.MEASURE,
-    "store-throughput": store_throughput.MEASURE,
+MEASURES: dict[MeasureName, str] = {
+    "api": "ha.bench.api:MEASURE",
+    "bring-up": "ha.bench.bring_up:MEASURE",
+    "checker": "ha.bench.checker:MEASURE",
+    "failover": "ha.bench.failover:MEASURE",
+    "load-balancer": "ha.bench.load_balancer:MEASURE",
+    "memory": "ha.bench.memory:MEASURE",
+    "mutants": "ha.bench.mutants:MEASURE",
+    "scale": "ha.bench.scale:MEASURE",
+    "simulation-speed": "ha.bench.simulation_speed:MEASURE",
+    "store-throughput": "ha.bench.store_throughput:MEASURE",
 }
+"""Imported on demand, because the memory benchmark also measures this process."""
 
 
 def bench(spec: Benchmark, *, jobs: int, listener: Listener, directory: Path, repeat: str) -> BenchmarkResult:
@@ -46,7 +36,7 @@ def bench(spec: Benchmark, *, jobs: int, listener: Listener, directory: Path, re
     Continues an interrupted run of the same benchmark if its run directory is next to this one. Raises
     CannotMeasureError, and InterruptedBenchmarkError on Ctrl-C if any step is finished.
     """
-    measure = MEASURES[spec.measure]
+    measure: Measure = resolve_name(MEASURES[spec.measure])
     started = datetime.now(UTC)
     commit = environment.commit()  # before the measurement, during which the checkout may change
     session: Session[Any] = Session(

@@ -27,13 +27,13 @@ _FIGURES = ("bytes_per_s", "rate")
 
 def chaos(arguments: argparse.Namespace) -> int:
     state = running_cluster(arguments.name)
-    fault = _fault(arguments, state.shape)
+    fault = parse_fault(arguments, state.shape)
     if (lost := rules.wiped_majority(state.shape, fault)) is not None:
         print(f"ha: note: this {lost}. Afterwards run 'ha down' and 'ha up'", file=sys.stderr)
-    return trio.run(partial(_inject, Address.parse(state.chaos), fault))
+    return trio.run(partial(_inject, Address.parse(state.chaos), state.token, fault))
 
 
-def _fault(arguments: argparse.Namespace, shape: Topology) -> Fault:
+def parse_fault(arguments: argparse.Namespace, shape: Topology) -> Fault:
     """The fault that the arguments describe, checked by the rules of experiments. Raises SpecError."""
     given = {name: value for name, value in vars(arguments).items() if value is not None}
     target = {"select": given["target"]} | {name: given[name] for name in ("take", "component") if name in given}
@@ -73,7 +73,7 @@ def _problem(field: str, message: str, allowed: str = "", near: str = "") -> Pro
     return Problem(file="chaos", field=field, message=message, allowed=allowed, nearest=near)
 
 
-async def _inject(place: Address, fault: Fault) -> int:
+async def _inject(place: Address, token: str, fault: Fault) -> int:
     """Send the fault to the keeper and print its events. Ctrl-C undoes the fault."""
     events: list[FaultEvent] = []
     try:
@@ -83,7 +83,7 @@ async def _inject(place: Address, fault: Fault) -> int:
             f"the background process of the cluster does not respond: {error}", errors.INCONCLUSIVE
         ) from error
     async with stream, trio.open_nursery() as nursery:
-        await stream.send_all(msgspec.json.encode(fault) + b"\n")
+        await stream.send_all(f"{token} ".encode() + msgspec.json.encode(fault) + b"\n")
         nursery.start_soon(_undo_on_interrupt, stream)
         buffer = b""
         async for data in stream:

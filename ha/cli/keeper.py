@@ -18,12 +18,12 @@ from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import KeeperArguments, LocalCluster, local_cluster
 from ha.cluster.cluster import NotReadyError
 from ha.experiment import worlds
-from ha.experiment.keep import keep
+from ha.experiment.keep import ServePage, keep
 from ha.experiment.programs import locate_programs
-from ha.live.server import serve_page
 from ha.spec import Topology
 from ha.spec.load import load_topology
 from ha.world.real import daemon
+from ha.world.real.zygote.process import ZygoteProcess
 
 
 def _main(arguments: KeeperArguments) -> int:
@@ -47,19 +47,25 @@ def _main(arguments: KeeperArguments) -> int:
         return _keep(locate_programs(shape, arguments.file), cluster)
 
 
+def _load_page() -> ServePage:
+    from ha.live.server import serve_page  # noqa: PLC0415  (after the fork: numpy starts threads)
+
+    return serve_page
+
+
 def _keep(shape: Topology, cluster: LocalCluster) -> int:
     pid, started = daemon.identity()
     work = partial(
         keep,
         shape,
         cluster.name,
-        open_world=worlds.real,
+        open_world=partial(worlds.real, zygote=ZygoteProcess.fork(cluster.directory)),
         directory=cluster.directory,
         seed=randbelow(2**31),
         pid=pid,
         pid_started=started,
         on_wait=partial(print, "waiting:", flush=True),
-        serve_page=serve_page,
+        load_page=_load_page,
     )
     try:
         run_interruptible(work)

@@ -10,7 +10,7 @@ from ipaddress import IPv4Network
 
 import msgspec
 
-from ha.cluster.ports import ETCD_CLIENT, METRICS
+from ha.cluster.ports import ETCD_CLIENT, LOAD_BALANCER_STATS, METRICS
 from ha.kube.component_access import ADMINISTRATORS, API_SERVER
 from ha.spec import Topology
 from ha.world import Authority, Credentials, Identity, World
@@ -45,9 +45,6 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:
     def issue(authority: Authority, node: str, component: str, identity: Identity, *addresses: str) -> None:
         components[node, component] = authority.issue(f"{node}.{component}", identity, addresses)
 
-    api_addresses = [*_API_NAMES, *map(world.address, topology.names("load-balancer"))]
-    if world.shared_subnet:
-        api_addresses.append(str(IPv4Network(world.shared_subnet)[1]))  # of the Service "kubernetes"
     for node, role in topology.node_roles.items():
         address = world.address(node)
         if role == "load-balancer":
@@ -59,10 +56,21 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:
         if role != "etcd":
             issue(kubernetes, node, "kube-proxy", Identity("system:kube-proxy"))
         if role == "control-plane":
-            issue(kubernetes, node, "kube-apiserver", API_SERVER, address, *api_addresses)
+            issue(kubernetes, node, "kube-apiserver", API_SERVER, address, *_api_addresses(world, topology))
             issue(etcd, node, "kube-apiserver-etcd-client", Identity("kube-apiserver-etcd-client"))
             for component in _CANDIDATES:
                 issue(kubernetes, node, component, Identity(f"system:{component}"), address)
     by_port = {METRICS[component]: admin for component in (*_CANDIDATES, "kube-apiserver", "kubelet")}
     by_port[ETCD_CLIENT] = etcd.issue("admin", Identity("etcd-admin"))
+    if topology.load_balancer.engine == "haproxy" and (node := "load-balancer") in topology.node_roles:
+        by_port[LOAD_BALANCER_STATS] = admin
+        issue(kubernetes, node, "haproxy", Identity("haproxy"), world.address(node))
     return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem)
+
+
+def _api_addresses(world: World, topology: Topology) -> list[str]:
+    """Return the names and addresses that all API servers share."""
+    addresses = [*_API_NAMES, *map(world.address, topology.names("load-balancer"))]
+    if world.shared_subnet:
+        addresses.append(str(IPv4Network(world.shared_subnet)[1]))  # of the Service "kubernetes"
+    return addresses

@@ -22,7 +22,7 @@ from ha.kube.conditions import condition_status
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, NODE, Object
 from ha.kube.taints import UNINITIALIZED, has_taint
-from ha.world import Address, Evidence, Host, NotAttestedError, ProcessInfo, Signal, World
+from ha.world import Evidence, Host, NotAttestedError, ProcessInfo, Signal, World
 
 _POLL_MIN_S = 0.02
 _POLL_MAX_S = 0.5
@@ -33,6 +33,31 @@ _PROBE_KEY = b"ha-ready"
 
 class NotReadyError(Exception):
     """The cluster was not ready in time. The message lists what was missing."""
+
+
+class _Clients:
+    """Clients of the components. They keep their connections between polls, because TLS handshakes are expensive."""
+
+    def __init__(self, host: Host, plan: Plan) -> None:
+        self._members = {node: Client(host.net, address) for node, address in plan.members.items()}
+        self._api_servers = {node: Client(host.net, address) for node, address in plan.api_servers.items()}
+        self.endpoint = plan.endpoint and KubeClient(host.net, plan.endpoint, user_agent="ha-cluster", timeout_s=1.0)
+
+    async def unready(self, nodes: Collection[str]) -> list[str]:
+        unready = []
+        for node, client in self._members.items():
+            if node in nodes and (problem := await _member_problem(client)):
+                unready.append(f"the etcd member on {node} {problem}")
+        for node, client in self._api_servers.items():
+            if node in nodes and not await is_api_server_ready(client, timeout_s=1.0):
+                unready.append(f"kube-apiserver on {node} is not ready")
+        return unready
+
+    async def aclose(self) -> None:
+        for client in (*self._members.values(), *self._api_servers.values()):
+            await client.aclose()
+        if self.endpoint is not None:
+            await self.endpoint.aclose()
 
 
 class Cluster:
@@ -110,45 +135,33 @@ class Cluster:
         Nodes stay Ready for their grace period after the store fails, so only a write shows that it works.
         """
         problems, started_s = ["the cluster did not respond at all"], trio.current_time()
-        with trio.move_on_after(timeout_s):
-            while True:
-                problems = await self._problems(host)
-                if not problems:
-                    return
-                on_wait(problems[0])
-                waited_s = trio.current_time() - started_s
-                await trio.sleep(min(max(_POLL_MIN_S, waited_s * _POLL_SHARE), _POLL_MAX_S))
+        async with aclosing(_Clients(host, self.plan)) as clients:
+            with trio.move_on_after(timeout_s):
+                while problems := await self._problems(host, clients):
+                    on_wait(problems[0])
+                    waited_s = trio.current_time() - started_s
+                    await trio.sleep(min(max(_POLL_MIN_S, waited_s * _POLL_SHARE), _POLL_MAX_S))
+                return
         raise NotReadyError(f"not ready after {timeout_s:g} s: " + "; ".join(problems))
 
     async def unready(self, host: Host, nodes: Collection[str]) -> list[str]:
         """Describe the etcd members and API servers on these nodes that are not ready."""
-        unready = []
-        for node, address in self.plan.members.items():
-            if node in nodes and (problem := await _member_problem(host, address)):
-                unready.append(f"the etcd member on {node} {problem}")
-        for node, address in self.plan.api_servers.items():
-            if node in nodes:
-                async with aclosing(Client(host.net, address)) as client:
-                    if not await is_api_server_ready(client, timeout_s=1.0):
-                        unready.append(f"kube-apiserver on {node} is not ready")
-        return unready
+        async with aclosing(_Clients(host, self.plan)) as clients:
+            return await clients.unready(nodes)
 
-    async def _problems(self, host: Host) -> list[str]:
+    async def _problems(self, host: Host, clients: _Clients) -> list[str]:
         """Describe what is not ready."""
-        unready = await self.unready(host, self.plan.nodes.keys() - self._off)
+        unready = await clients.unready(self.plan.nodes.keys() - self._off)
         if unready:
             return unready
-        if self.plan.endpoint is None:
+        if clients.endpoint is None:
             return await self._store_problems(host)
-        client = KubeClient(host.net, self.plan.endpoint, user_agent="ha-cluster", timeout_s=1.0)
         try:
-            problems = self._node_problems((await client.list(NODE)).items) or await self._proxy_problems()
+            problems = self._node_problems((await clients.endpoint.list(NODE)).items) or await self._proxy_problems()
             if not problems:
-                await _write(client)
+                await _write(clients.endpoint)
         except (HttpError, ApiError) as error:
             return [f"the control-plane endpoint {self.plan.endpoint} does not serve: {error}"]
-        finally:
-            await client.aclose()
         return problems
 
     def _node_problems(self, nodes: list[Object]) -> list[str]:
@@ -189,10 +202,9 @@ async def _write(client: KubeClient) -> None:
     await client.delete(CONFIG_MAP, created["metadata"]["name"], "kube-system")
 
 
-async def _member_problem(host: Host, address: Address) -> str:
+async def _member_problem(client: Client) -> str:
     """Return why an etcd member is not ready, or an empty string."""
-    async with aclosing(Client(host.net, address)) as client:
-        status = await member_status(client, timeout_s=1.0)
+    status = await member_status(client, timeout_s=1.0)
     if status is None:
         return "does not respond"
     if status.leader_id in ("", "0"):

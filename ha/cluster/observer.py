@@ -3,7 +3,7 @@
 Every `poll_s`, the observer queries the status of the etcd members, /readyz of the API servers and the statistics of
 the load balancer. It watches Leases, Nodes and Pods through the control-plane endpoint. Recovery times are measured
 by these events. An event has the time of its observation, which is never early and at most one poll or one
-reconnection late.
+reconnection late. It watches PodDisruptionBudgets only after the first eviction.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from ha.cluster.view import (
 )
 from ha.history import (
     BackendChange,
+    BudgetChange,
     Event,
     LeaseChange,
     MemberDigests,
@@ -41,9 +42,10 @@ from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.conditions import condition_status
 from ha.kube.informer import Informer
-from ha.kube.kinds import LEASE, NODE, POD, Object
-from ha.kube.meta import controller_of, is_deleting
+from ha.kube.kinds import LEASE, NODE, POD, POD_DISRUPTION_BUDGET, Object
+from ha.kube.meta import controller_of, is_deleting, labels_of, object_key, parse_time
 from ha.kube.quantity import parse_quantity
+from ha.kube.selectors import budget_selector
 from ha.world import Address, Host
 
 _TIMEOUT_S = 0.25
@@ -90,6 +92,7 @@ class Observer:
         self._now_s = now_s
         self._poll_s = poll_s
         self._nodes_by_member_id: dict[str, str] = {}
+        self._evicted = trio.Event()
 
     async def run(self) -> None:
         """Observe until cancelled."""
@@ -103,12 +106,15 @@ class Observer:
                 nursery.start_soon(self._poll_balancer, self._plan.balancer_stats)
             if self._plan.endpoint is not None:
                 client = KubeClient(self._host.net, self._plan.endpoint, user_agent="ha-observer", timeout_s=1.0)
+                pods = Informer(client, POD, on_change=self._pod_changed, host=self._host)
                 for informer in (
                     Informer(client, LEASE, namespace="kube-system", on_change=self._lease_changed, host=self._host),
                     Informer(client, NODE, on_change=self._node_changed, host=self._host),
-                    Informer(client, POD, on_change=self._pod_changed, host=self._host),
+                    pods,
                 ):
                     nursery.start_soon(informer.run)
+                await self._evicted.wait()
+                await self._watch_budgets(client, pods)
 
     async def pause(self) -> None:
         """Wait until the next poll of a component."""
@@ -122,7 +128,7 @@ class Observer:
         last: tuple[object, ...] | None = None
         while True:
             status = await member_status(client, timeout_s=_TIMEOUT_S)
-            if status is not None and is_real_etcd:
+            if status is not None and is_real_etcd and last != (True, status.term, self._leader_node(node, status)):
                 status = await exact_status(client, status, timeout_s=_TIMEOUT_S)
             leader = self._leader_node(node, status)
             seen = (status is not None, status and status.term, leader)
@@ -224,6 +230,28 @@ class Observer:
         event = _pod_event(pod, at_s, deleted=new is None)
         if old is None or _pod_event(old, at_s, deleted=False) != event:
             self._emit(event)
+        if event.evicted:
+            self._evicted.set()
+
+    async def _watch_budgets(self, client: KubeClient, pods: Informer) -> None:
+        def changed(_old: Object | None, budget: Object | None) -> None:
+            if budget is None or not budget.get("status", {}).get("observedGeneration"):
+                return
+            (namespace, name), selector, at_s = object_key(budget), budget_selector(budget), self._now_s()
+            selected = [_pod_event(pod, at_s, deleted=False) for pod in pods.list() if selector.matches(labels_of(pod))]
+            age_s = self._host.wall_clock() - parse_time(budget["metadata"]["creationTimestamp"])
+            wanted = budget["spec"].get("minAvailable")
+            change = BudgetChange(
+                at_s=at_s,
+                namespace=namespace,
+                name=name,
+                since_s=at_s - age_s + 1,  # the timestamp has whole seconds
+                min_available=wanted if isinstance(wanted, int) else budget["status"].get("desiredHealthy", 0),
+                owners=sorted({pod.owner or pod.uid for pod in selected if pod.namespace == namespace}),
+            )
+            self._emit(change)
+
+        await Informer(client, POD_DISRUPTION_BUDGET, on_change=changed, host=self._host).run()
 
 
 def _pod_event(pod: Object, at_s: float, *, deleted: bool) -> PodChange:

@@ -134,7 +134,8 @@ def _balancer_node(draft: Plan, name: str, address: str) -> NodePlan:
     if draft.topology.load_balancer.engine == "haproxy":
         binary = draft.topology.load_balancer.binary
         assert binary is not None, "the executable is located before the cluster is planned"
-        program, encoded = HAPROXY, msgspec.json.encode(haproxy.Config(binary=binary, balancer=config))
+        tls = draft.certificates.of(name, "haproxy")
+        program, encoded = HAPROXY, msgspec.json.encode(haproxy.Config(binary=binary, balancer=config, stats_tls=tls))
     return NodePlan(
         name=name,
         role="load-balancer",

@@ -1,8 +1,8 @@
 """Leader election for components that run on every control-plane node but have one active instance.
 
-The schedulers, controller-managers and cloud-controller-managers are candidates for one Lease each. All candidates keep
-their informers running, so a takeover costs no more than the expiry of the Lease. The client sends the writes of a
-candidate only while it holds the Lease. A candidate that loses the Lease exits, and its kubelet restarts it.
+The schedulers, controller-managers and cloud-controller-managers are candidates for one Lease each. The client sends
+the writes of a candidate only while it holds the Lease. A candidate that loses the Lease exits, and its kubelet
+restarts it.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class CandidateConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, k
 
 class Candidate(Protocol):
     async def run(self) -> None:
-        """Keep the informers up to date. Runs from start to exit."""
+        """Keep the informers up to date. Also called on a standby instance, which may wait until it leads."""
         ...
 
     async def lead(self) -> None:
@@ -90,11 +90,15 @@ async def run_candidate(
         candidate.add_metrics(metrics)
         return metrics
 
+    async def start_informers() -> None:
+        await elector.observed.wait()  # their retries would slow down an API server that is starting
+        nursery.start_soon(candidate.run)
+
     async with trio.open_nursery() as nursery:
         await nursery.start(_serve_health, host, config, measure)
         task_status.started()
         nursery.start_soon(events.run)
-        nursery.start_soon(candidate.run)
+        nursery.start_soon(start_informers)
         await elector.run(candidate.lead)
 
 

@@ -5,8 +5,8 @@ brings one key to its desired state and looks only at the present state. The man
 time, any number of times, and after any failure. It does so for every object when this instance becomes active. A
 controller keeps in memory only what it can afford to lose, such as the time at which it first saw something.
 
-Controllers read from shared informers, which run on standby instances too. An informer may lag behind, and another
-instance may already be active. So every write is conditional on a resourceVersion or a uid.
+Controllers read from shared informers. As upstream, these start when the instance becomes active. An informer may lag
+behind, and another instance may already be active. So every write is conditional on a resourceVersion or a uid.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from ha.kube.custom_kinds import CustomKind, custom_kinds
 from ha.kube.errors import ApiError
 from ha.kube.events import EventRecorder
 from ha.kube.informer import Informer
-from ha.kube.kinds import CUSTOM_RESOURCE_DEFINITION, Kind, Object
-from ha.kube.meta import timestamp
+from ha.kube.kinds import CUSTOM_RESOURCE_DEFINITION, LEASE, PASSIVE_KINDS, PASSIVE_OWNERSHIP, Kind, Object
+from ha.kube.meta import object_key, timestamp
 from ha.kube.workqueue import WorkQueue, run_worker
 from ha.metrics import Metrics
 from ha.world import Host
@@ -49,7 +49,7 @@ class Controller(ABC):
     kinds: ClassVar[tuple[Kind, ...]]
     """The kinds that the controller watches."""
     watches_custom_resources: ClassVar[bool] = False
-    """Watch also the kinds that CustomResourceDefinitions declare. Needs the definitions in `kinds`."""
+    """Also watch custom kinds, and passive kinds on demand. Needs CustomResourceDefinitions and Leases in `kinds`."""
     workers: ClassVar[int]
     """How many keys it reconciles concurrently."""
 
@@ -61,7 +61,7 @@ class Controller(ABC):
 
     @abstractmethod
     def keys(self, kind: Kind, old: Object | None, new: Object | None) -> Iterable[Key]:
-        """Return the keys that a change concerns. Called for every change, on standby instances too."""
+        """Return the keys that a change concerns. Called for every change."""
 
     @abstractmethod
     async def reconcile(self, key: Key) -> float | None:
@@ -114,6 +114,7 @@ class Manager:
         self._informers = context.informers
         self._controllers = controllers
         self._queues: dict[str, WorkQueue[Key]] = {name: WorkQueue() for name in controllers}
+        self._elected = trio.Event()
         self._leading = False
         self._definitions_changed = trio.Event()
         kinds = {kind for controller in controllers.values() for kind in controller.kinds}
@@ -125,7 +126,8 @@ class Manager:
         return Informer(self._client, kind, host=self._host, field_selector=field_selector, on_change=on_change)
 
     async def run(self) -> None:
-        """Keep the informers up to date."""
+        """Wait until `lead` is called, then keep the informers up to date."""
+        await self._elected.wait()
         async with trio.open_nursery() as nursery:
             for informer in self._informers.values():
                 nursery.start_soon(informer.run)
@@ -133,7 +135,7 @@ class Manager:
                 await self._watch_custom_resources(nursery)
 
     async def _watch_custom_resources(self, nursery: trio.Nursery) -> None:
-        """Run an informer for each declared kind. When one ends, its objects count as deleted."""
+        """Run an informer for each custom or passive kind. When a kind is removed, its objects count as deleted."""
         scopes: dict[Kind, trio.CancelScope] = {}
 
         async def follow(informer: Informer, scope: trio.CancelScope) -> None:
@@ -143,7 +145,9 @@ class Manager:
         while True:
             changed = self._definitions_changed = trio.Event()
             definitions = self._informers[CUSTOM_RESOURCE_DEFINITION].list()
-            declared = [kind for definition in definitions for kind in custom_kinds(definition)[:1]]
+            declared: list[Kind] = [kind for definition in definitions for kind in custom_kinds(definition)[:1]]
+            if PASSIVE_KINDS[0] in scopes or self._informers[LEASE].get(*PASSIVE_OWNERSHIP):
+                declared += PASSIVE_KINDS
             for kind in [kind for kind in scopes if kind not in declared]:
                 scopes.pop(kind).cancel()
                 for obj in self._informers.pop(kind).list():
@@ -156,6 +160,7 @@ class Manager:
 
     async def lead(self) -> None:
         """Reconcile every object, then every change."""
+        self._elected.set()
         for informer in list(self._informers.values()):
             await informer.synced.wait()
         self._leading = True
@@ -172,10 +177,12 @@ class Manager:
             queue.add_metrics(metrics, name)
 
     def _enqueue(self, kind: Kind, old: Object | None, new: Object | None) -> None:
-        if kind == CUSTOM_RESOURCE_DEFINITION:
+        if kind == CUSTOM_RESOURCE_DEFINITION or (kind is LEASE and new and object_key(new) == PASSIVE_OWNERSHIP):
             self._definitions_changed.set()
         for name, controller in self._controllers.items():
-            if kind in controller.kinds or (controller.watches_custom_resources and isinstance(kind, CustomKind)):
+            if kind in controller.kinds or (
+                controller.watches_custom_resources and (isinstance(kind, CustomKind) or kind in PASSIVE_KINDS)
+            ):
                 for key in controller.keys(kind, old, new):
                     if self._leading:
                         self._queues[name].add(key)

@@ -4,6 +4,9 @@
 tries the next one. With several members an attempt gets only its share of the time. A paused member accepts connections
 but never responds; it costs a fraction of the timeout, not all of it.
 
+**Slow clusters.** If attempts with all members time out, the leader or the machine is slow. Short attempts would never
+succeed, and each one discards a TLS handshake. So for a while each attempt gets the whole timeout.
+
 **Retries.** A request that certainly had no effect is retried on the next member, and after a short pause on all of
 them again, until the timeout. So an election causes no error. If the outcome is unknown, only reads and lease renewals
 are retried. A write with an unknown outcome fails with ``definite=False``.
@@ -276,6 +279,7 @@ class EtcdClient:
         try:
             return await attempt(endpoint, timeout_s)
         except RequestTimeout as error:
+            endpoint.record_timeout()
             if can_probe:
                 await endpoint.is_alive()  # if it is dead, this releases the other requests that wait for it
             raise EtcdTimeoutError(DEADLINE_EXCEEDED, f"{endpoint.address}: {error}", definite=False) from error

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import inf
 from typing import NoReturn
 
@@ -13,6 +13,9 @@ import trio
 
 from ha.http import Client, HttpError, Response
 from ha.world import Address, Dialler, Stream
+
+_SLOW_TIMEOUTS = 3
+"""A member counts as slow for this many request timeouts after an attempt timed out."""
 
 
 class UnresponsiveError(Exception):
@@ -22,18 +25,20 @@ class UnresponsiveError(Exception):
 class Endpoint:
     """One member: its connections, and when it last responded or failed (trio's clock)."""
 
-    def __init__(self, net: Dialler, address: Address, *, patience_s: float) -> None:
+    def __init__(self, net: Dialler, address: Address, *, patience_s: Callable[[], float]) -> None:
         self.address = address
-        self.http = Client(_DialWithTimeout(net, patience_s), address, max_idle=64)
+        self.http = Client(self, address, max_idle=64)
         self.responded_s = -inf
         self.failed_s = -inf
+        self.timed_out_s = -inf
+        self._net = net
         self._patience_s = patience_s
         self._waiting: dict[trio.CancelScope, float] = {}
 
     @property
     def responded_recently(self) -> bool:
         """Whether the member responded so recently that it may receive a write."""
-        return self.responded_s > self.failed_s and self.responded_s + self._patience_s > trio.current_time()
+        return self.responded_s > self.failed_s and self.responded_s + self._patience_s() > trio.current_time()
 
     def record_response(self) -> None:
         self.responded_s = trio.current_time()
@@ -42,17 +47,31 @@ class Endpoint:
         """The member refused the connection, or cannot serve requests."""
         self.failed_s = trio.current_time()
 
+    def record_timeout(self) -> None:
+        self.timed_out_s = trio.current_time()
+
     def record_unresponsive(self) -> None:
         """The member does not respond. Requests that wait for it now get no more time than one attempt."""
         self.record_failure()
         for scope, since_s in self._waiting.items():
-            scope.deadline = min(scope.deadline, since_s + self._patience_s)
+            scope.deadline = min(scope.deadline, since_s + self._patience_s())
 
     @property
     def is_slow(self) -> bool:
         """Whether a request has waited longer than one attempt takes."""
         since_s = min(self._waiting.values(), default=inf)
-        return since_s + self._patience_s <= trio.current_time()
+        return since_s + self._patience_s() <= trio.current_time()
+
+    async def dial(self, address: Address) -> Stream:
+        """Dial for `http`, with the timeout of an attempt. A request that was never sent certainly had no effect."""
+        timeout_s = self._patience_s()
+        with trio.move_on_after(timeout_s):
+            try:
+                return await self._net.dial(address)
+            except trio.Cancelled:
+                self.record_timeout()
+                raise
+        raise TimeoutError(f"no connection within {timeout_s:g} s")
 
     async def request(self, method: str, path: str, body: bytes, *, timeout_s: float) -> Response:
         """Send a request. Raises HttpError, and UnresponsiveError once another request found the member dead."""
@@ -70,7 +89,7 @@ class Endpoint:
     async def is_alive(self) -> bool:
         """Probe the member with a cheap request, for half the time of an attempt."""
         try:
-            await self.request("GET", "/version", b"", timeout_s=self._patience_s / 2)
+            await self.request("GET", "/version", b"", timeout_s=self._patience_s() / 2)
         except (HttpError, UnresponsiveError):
             self.record_unresponsive()
             return False
@@ -78,13 +97,21 @@ class Endpoint:
 
 
 class Endpoints:
-    """The members of a cluster. `attempt_s` is the share of `timeout_s` that one attempt with one member gets."""
+    """The members of a cluster. `timeout_s` limits a request with all its attempts."""
 
     def __init__(self, net: Dialler, addresses: Sequence[Address], *, timeout_s: float) -> None:
         if not addresses:
             raise ValueError("no endpoints")
-        self.attempt_s = timeout_s if len(addresses) == 1 else timeout_s / (len(addresses) + 1)
-        self._all = [Endpoint(net, address, patience_s=self.attempt_s) for address in addresses]
+        self._timeout_s = timeout_s
+        self._all = [Endpoint(net, address, patience_s=lambda: self.attempt_s) for address in addresses]
+
+    @property
+    def attempt_s(self) -> float:
+        """The timeout of one attempt with one member."""
+        since_s = trio.current_time() - _SLOW_TIMEOUTS * self._timeout_s
+        if len(self._all) == 1 or all(endpoint.timed_out_s > since_s for endpoint in self._all):
+            return self._timeout_s
+        return self._timeout_s / (len(self._all) + 1)
 
     def __len__(self) -> int:
         return len(self._all)
@@ -118,16 +145,3 @@ def _rank(endpoint: Endpoint) -> tuple[float, float]:
     if endpoint.failed_s >= endpoint.responded_s and endpoint.failed_s > -inf:
         return endpoint.failed_s, 0.0
     return -inf, -endpoint.responded_s
-
-
-class _DialWithTimeout:
-    """Dials with a timeout. A request that was never sent certainly had no effect."""
-
-    def __init__(self, net: Dialler, timeout_s: float) -> None:
-        self._net = net
-        self._timeout_s = timeout_s
-
-    async def dial(self, address: Address) -> Stream:
-        with trio.move_on_after(self._timeout_s):
-            return await self._net.dial(address)
-        raise TimeoutError(f"no connection within {self._timeout_s:g} s")

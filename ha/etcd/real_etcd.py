@@ -3,14 +3,24 @@
 It keeps its pid and its log, so the kubelet, the zygote and fault injection treat it like any process. The flags are
 those of kubeadm, plus the settings that our own member has as well. etcd keeps its data in ``data/`` on
 its disk. After a restart it continues from there and ignores the initial cluster.
+
+New members start one after the other. A new member listens, queries its peers, and only then responds to them. If
+all start at once, each waits for a timeout of one second per peer.
 """
 
 from __future__ import annotations
 
+from contextlib import aclosing
+
 import msgspec
 import trio
 
-from ha.world import Credentials, Host, url
+from ha.http import Client, HttpError
+from ha.world import Address, Credentials, Host, url, with_tls
+
+_START_S = 1.0
+"""A new member waits at most this long per member that starts before it."""
+_POLL_S = 0.01
 
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -39,10 +49,31 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Replace this process with etcd. Raises OSError if it cannot be executed."""
+    if not host.disk.list("data"):
+        await _wait_previous_member(host, config)
     argv = arguments(config)
     host.log("executing", argv=argv)
     task_status.started()
     host.processes.execute(argv, disk_faults=config.disk_faults)
+
+
+async def _wait_previous_member(host: Host, config: Config) -> None:
+    """Wait until the previous member responds to its peers. Give up if it seems to be down."""
+    position = list(config.members).index(config.name)
+    if position == 0:
+        return
+    previous = Address.parse(list(config.members.values())[position - 1])
+    if config.listen_peer is not None:  # bypass the relay
+        previous = Address(previous.ip, Address.parse(config.listen_peer).port)
+    async with aclosing(Client(with_tls(host.net, config.tls), previous)) as client:
+        with trio.move_on_after(position * _START_S):
+            while True:
+                try:
+                    await client.request("GET", "/version", timeout_s=_START_S)
+                except HttpError:
+                    await trio.sleep(_POLL_S)
+                else:
+                    return
 
 
 def arguments(config: Config) -> list[str]:

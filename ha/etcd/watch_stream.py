@@ -74,7 +74,8 @@ class WatchStream:
                     await self._woken.wait()
                 self._woken = trio.Event()
                 await self._notify_progress(send)
-                await self._handle_requests(send)
+                if self._requests:
+                    await self._handle_requests(send)
         finally:
             for watcher in self._watchers.values():
                 self._hub.remove(watcher)
@@ -160,7 +161,9 @@ class WatchStream:
 
 def _results(batch: WatchBatch, watch_id: int, *, split: bool) -> list[WatchResult]:
     """Return the messages that deliver a batch."""
-    parts = _split(batch.events) if split else [batch.events]
+    if not split:
+        return [WatchResult(batch.revision, watch_id, events=batch.events)]
+    parts = _split(batch.events)
     return [WatchResult(batch.revision, watch_id, events=part, fragment=part is not parts[-1]) for part in parts]
 
 

@@ -44,7 +44,7 @@ T = TypeVar("T")
 PROGRESS_HEADER = "ha-watch-progress-seconds"
 """Header with the period of progress notifications, from which our client detects a dead stream."""
 
-_CAMEL_FIELD = re.compile(rb'"[a-z]+[A-Z][A-Za-z]*"\s*:')
+_CAMEL_FIELD = re.compile(rb'"[a-z]++[A-Z][A-Za-z]*+"\s*:')
 _HUMP = re.compile(r"(?<=[a-z])[A-Z]")
 _ENUMERATIONS: dict[str, tuple[str, ...]] = {
     "result": get_args(Comparison),
@@ -171,8 +171,9 @@ class Encoder:
     def watch(self, result: WatchResult, term: int) -> bytes:
         """Encode one line of a watch stream."""
         fields = f"{self.header(result.revision, term)}{_int('watch_id', result.watch_id)}"
-        fields += f"{_flag('created', value=result.created)}{_flag('canceled', value=result.canceled)}"
-        fields += _int("compact_revision", result.compact_revision)
+        if not result.events:
+            fields += f"{_flag('created', value=result.created)}{_flag('canceled', value=result.canceled)}"
+            fields += _int("compact_revision", result.compact_revision)
         if result.cancel_reason:
             fields += f',"cancel_reason":{json.dumps(result.cancel_reason)}'
         fields += f"{_flag('fragment', value=result.fragment)}{_array('events', ','.join(map(_event, result.events)))}"

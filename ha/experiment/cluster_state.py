@@ -32,6 +32,8 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
     balancer_stats: str | None
     chaos: str
     """The address for manual faults: see `ha.experiment.manual_faults`."""
+    token: str = ""
+    """The secret that authorizes manual faults."""
     page: str
     """The address of the live view, with the token that its faults need."""
     shape: Topology

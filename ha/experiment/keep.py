@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 import trio
@@ -17,9 +17,11 @@ from ha.cluster.plan import Plan, plan
 from ha.cluster.prometheus import prometheus_config
 from ha.experiment.cluster_state import ClusterState
 from ha.experiment.manual_faults import PORT, ManualFaults
-from ha.experiment.run import OpenWorld
 from ha.spec import Topology
 from ha.world import Address, Host, World
+
+if TYPE_CHECKING:
+    from ha.experiment.run import OpenWorld
 
 _READY_LIMIT_S = 60.0
 
@@ -50,7 +52,7 @@ async def keep(
     pid: int,
     pid_started: str,
     on_wait: Callable[[str], None],
-    serve_page: ServePage,
+    load_page: Callable[[], ServePage],
 ) -> None:
     """Bring a cluster up and keep it until cancelled. Writes its files into `directory`: see `ha.cli.local_clusters`.
 
@@ -69,6 +71,7 @@ async def keep(
         async with trio.open_nursery() as nursery:
             await nursery.start(cluster.supervise)
             await cluster.boot_all()
+            serve_page = load_page()  # while the nodes boot
             async with world.client("up", layout.certificates.admin) as host:
                 await cluster.wait_ready(host, timeout_s=_READY_LIMIT_S, on_wait=on_wait)
                 config = directory / "kubeconfig"
@@ -97,6 +100,7 @@ async def keep(
                     api_servers={node: str(address) for node, address in layout.api_servers.items()},
                     balancer_stats=str(layout.balancer_stats) if layout.balancer_stats else None,
                     chaos=str(Address(host.address, PORT)),
+                    token=faults.token,
                     page=page,
                     tls=layout.certificates.admin,
                     shape=topology,
@@ -122,6 +126,6 @@ def _plan(world: World, topology: Topology, name: str) -> Plan:
 
 def _publish(path: Path, state: ClusterState) -> None:
     draft = path.with_suffix(".tmp")
-    draft.touch(mode=0o600)  # it contains the token of the page
+    draft.touch(mode=0o600)  # it contains the token
     draft.write_bytes(msgspec.json.format(msgspec.json.encode(state)))
     draft.replace(path)

@@ -1,13 +1,16 @@
 """Injects faults by hand into a cluster that stays up: for ``ha chaos`` and the live view.
 
-``ha chaos`` opens a connection for each fault. It sends the `Fault` as one line of JSON. It receives one `FaultEvent`
-for the injection and one for the undoing, one line each. When it closes its side, the fault is undone: so no fault
-outlives the command that injected it.
+``ha chaos`` opens a connection for each fault. It sends one line: the token, a space, and the `Fault` in JSON. It
+receives one `FaultEvent` for the injection and one for the undoing, one line each. When it closes its side, the fault
+is undone: so no fault outlives the command that injected it.
+
+The listener refuses other users. The token also keeps out Pods, which run as the owner of the cluster.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from hmac import compare_digest
 from math import inf
 
 import msgspec
@@ -38,6 +41,8 @@ class ManualFaults:
     """All manual faults of one cluster. `now_s` is the clock of their events."""
 
     def __init__(self, cluster: Cluster, host: Host, now_s: Callable[[], float]) -> None:
+        self.token = host.secret_bytes(16).hex()
+        """A client needs it to inject a fault."""
         self.on_event: Callable[[Event], None] = lambda _: None
         """Receives every event."""
         self.injected: list[ManualFault] = []
@@ -91,7 +96,11 @@ class ManualFaults:
     async def _serve_one(self, stream: Stream) -> None:
         async with stream:
             try:
-                fault = msgspec.json.decode(await _read_line(stream), type=Fault)
+                token, _, text = (await _read_line(stream)).partition(b" ")
+                if not compare_digest(token, self.token.encode()):
+                    self._host.log("fault rejected: wrong token")
+                    return
+                fault = msgspec.json.decode(text, type=Fault)
             except (msgspec.MsgspecError, trio.BrokenResourceError) as error:
                 self._host.log("invalid fault", error=str(error))
                 return

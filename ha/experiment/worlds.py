@@ -9,12 +9,15 @@ from ha.cluster.manifests import IMAGES
 from ha.cluster.plan import BALANCER, HAPROXY, KUBELET
 from ha.world import World
 from ha.world.real.world import open_world
+from ha.world.real.zygote.process import ZygoteProcess
 
 _PROGRAMS = sorted({*IMAGES.values(), KUBELET, BALANCER, HAPROXY, "ha.node.container:serve"})
 
 
-def real(*, nodes: list[str], directory: Path | None, seed: int) -> AbstractAsyncContextManager[World]:
+def real(
+    *, nodes: list[str], directory: Path | None, seed: int, zygote: ZygoteProcess | None = None
+) -> AbstractAsyncContextManager[World]:
     """Open the real world. See `ha.world.real`."""
     assert directory is not None, "disks and logs need a directory"
     preload = [program.partition(":")[0] for program in _PROGRAMS]
-    return open_world(nodes=nodes, directory=directory, seed=seed, preload=preload)
+    return open_world(nodes=nodes, directory=directory, seed=seed, preload=preload, zygote=zygote)

@@ -186,6 +186,18 @@ class PodChange(_Event, frozen=True, tag="pod"):
         return self.owner.startswith("Node/") or self.owner == "DaemonSet/kube-proxy"
 
 
+class BudgetChange(_Event, frozen=True, tag="budget"):
+    """A PodDisruptionBudget appeared or changed. Recorded only after the first eviction."""
+
+    namespace: str
+    name: str
+    since_s: float
+    """The budget was created no later than this."""
+    min_available: int
+    owners: list[str]
+    """The controllers of the Pods that it selects, and the uids of selected Pods without a controller."""
+
+
 class ReadyChange(_Event, frozen=True, tag="readyz"):
     """The status of an API server's ``/readyz`` changed."""
 
@@ -289,6 +301,7 @@ Event: TypeAlias = (
     | LeaseChange
     | NodeCondition
     | PodChange
+    | BudgetChange
     | ReadyChange
     | ComponentExit
     | MemberDigests

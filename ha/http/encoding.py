@@ -6,6 +6,7 @@ Headers are checked for CR, LF and NUL, so that a header made from user input ca
 from __future__ import annotations
 
 from collections.abc import Mapping
+from email.utils import formatdate
 from functools import lru_cache
 from http import HTTPStatus
 
@@ -16,7 +17,6 @@ LAST_CHUNK = b"0\r\n\r\n"
 _BODY_METHODS = frozenset({"POST", "PUT", "PATCH"})
 _CLOSE = b"connection: close\r\n"
 _KEEP = b"connection: keep-alive\r\n"
-_FORBIDDEN = ("\r", "\n", "\0")
 
 
 def _has_no_body(status: int) -> bool:
@@ -44,6 +44,17 @@ def _status_line(status: int, content_type: str) -> bytes:
     return line.encode("latin-1")
 
 
+@lru_cache(maxsize=32)
+def _header_lines(*headers: tuple[str, str]) -> bytes:
+    return encode_headers(dict(headers)).encode("latin-1")
+
+
+@lru_cache(maxsize=16)
+def encode_date(second: int) -> bytes:
+    """Encode the Date header line. All servers of a simulation share the cached result."""
+    return f"date: {formatdate(second, usegmt=True)}\r\n".encode()
+
+
 def encode_switch(headers: Mapping[str, str]) -> bytes:
     """Encode the response that switches to another protocol."""
     return f"HTTP/1.1 101 Switching Protocols\r\n{encode_headers(headers)}\r\n".encode("latin-1")
@@ -54,7 +65,7 @@ def encode_response(response: Response, *, date: bytes, keep_alive: bool, http_1
     body = response.body
     head = _status_line(response.status, response.content_type) + date
     if response.headers:
-        head += encode_headers(response.headers).encode("latin-1")
+        head += _header_lines(*response.headers.items())
     if http_1_0 or not keep_alive:
         head += _KEEP if keep_alive else _CLOSE
     if _has_no_body(response.status):
@@ -68,7 +79,7 @@ def encode_stream_head(response: StreamingResponse, *, date: bytes, keep_alive: 
     """Encode the head of a streamed response: chunked, or for HTTP/1.0 ended by closing the connection."""
     head = _status_line(response.status, response.content_type) + date
     if response.headers:
-        head += encode_headers(response.headers).encode("latin-1")
+        head += _header_lines(*response.headers.items())
     if not keep_alive or http_1_0:
         head += _CLOSE
     if not http_1_0:
@@ -84,7 +95,7 @@ def encode_chunk(piece: bytes) -> bytes:
 
 def encode_request(method: str, target: str, fixed: str, headers: Mapping[str, str], body: bytes) -> bytes:
     """Encode a request. `fixed` are the header lines of the connection, from `encode_headers`."""
-    if any(bad in target for bad in (" ", *_FORBIDDEN)) or not method.isalpha():
+    if " " in target or "\r" in target or "\n" in target or "\0" in target or not method.isalpha():
         raise ValueError(f"invalid request line: {method!r} {target!r}")
     head = f"{method} {target} HTTP/1.1\r\n{fixed}"
     if headers:

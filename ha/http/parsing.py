@@ -39,15 +39,19 @@ class _RejectedError(Exception):
     """Stops llhttp from within a callback. The reason is in `RequestReader.rejection`."""
 
 
-@lru_cache(maxsize=256)
-def _field(name: bytes) -> str:
-    return name.decode("latin-1").lower()
+_CACHED_BYTES_MAX = 256
+
+
+def _decode_header(name: bytes, value: bytes) -> tuple[str, str]:
+    return name.decode("latin-1").lower(), value.decode("latin-1").strip()
+
+
+_decode_short_header = lru_cache(maxsize=512)(_decode_header)
 
 
 def _add_header(headers: dict[str, str], name: bytes, value: bytes) -> None:
     """Add a header. Repeated headers are joined, as RFC 9110 5.3 allows."""
-    key = _field(name)
-    text = value.decode("latin-1").strip()
+    key, text = (_decode_short_header if len(value) < _CACHED_BYTES_MAX else _decode_header)(name, value)
     headers[key] = f"{headers[key]}, {text}" if key in headers else text
 
 

@@ -26,13 +26,12 @@ from __future__ import annotations
 import logging
 import traceback
 from collections.abc import Callable
-from email.utils import formatdate
 from math import inf
 from typing import NoReturn
 
 import trio
 
-from ha.http.encoding import CONTINUE, LAST_CHUNK, encode_chunk, encode_response, encode_stream_head
+from ha.http.encoding import CONTINUE, LAST_CHUNK, encode_chunk, encode_date, encode_response, encode_stream_head
 from ha.http.messages import Handler, Limits, Log, Request, Response, StreamingResponse, Takeover, Tunnel
 from ha.http.parsing import Incoming, Rejection, RequestReader
 from ha.tcp import accept_forever, identity_of, peer_of
@@ -88,8 +87,6 @@ class _Service:
     """State that the connections of one server share."""
 
     __slots__ = (
-        "_date",
-        "_date_s",
         "_wall_clock",
         "blocked",
         "connected",
@@ -119,18 +116,10 @@ class _Service:
         """Connections whose handler is blocked, with their number of blocked handlers so far."""
         self.some_blocked = trio.lowlevel.ParkingLot()
         self._wall_clock = wall_clock
-        self._date = b""
-        self._date_s = -1
 
     def date(self) -> bytes:
-        """Return the Date header line, or nothing without a clock. Formatted once per second."""
-        if self._wall_clock is None:
-            return b""
-        now_s = int(self._wall_clock())
-        if now_s != self._date_s:
-            self._date_s = now_s
-            self._date = f"date: {formatdate(now_s, usegmt=True)}\r\n".encode()
-        return self._date
+        """Return the Date header line, or nothing without a clock."""
+        return b"" if self._wall_clock is None else encode_date(int(self._wall_clock()))
 
 
 async def _expire_connections(service: _Service) -> NoReturn:

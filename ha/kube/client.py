@@ -230,6 +230,7 @@ class KubeClient:
         namespace: str | None = None,
         *,
         resource_version: str,
+        label_selector: str = "",
         field_selector: str = "",
         timeout_s: float,
     ) -> AsyncIterator[Watch]:
@@ -240,6 +241,7 @@ class KubeClient:
             "allowWatchBookmarks": "true",
             "resourceVersion": resource_version,
             "timeoutSeconds": str(seconds),
+            "labelSelector": label_selector,
             "fieldSelector": field_selector,
         }
         target = _with_query(kind.path(namespace), query)
@@ -270,7 +272,7 @@ class KubeClient:
         begun_s = trio.current_time()
         response: Response = await self._http.request(
             method,
-            _with_query(path, query or {}),
+            _with_query(path, query) if query else path,
             body=b"" if body is None else orjson.dumps(body),
             headers={} if body is None else {"content-type": content_type},
             timeout_s=self._timeout_s,

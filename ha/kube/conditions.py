@@ -10,7 +10,10 @@ def condition(obj: Object | None, type_: str) -> Object | None:
     if obj is None:
         return None
     conditions: list[Object] = (obj.get("status") or {}).get("conditions") or []
-    return next((c for c in conditions if c.get("type") == type_), None)
+    for one in conditions:
+        if one.get("type") == type_:
+            return one
+    return None
 
 
 def condition_status(obj: Object | None, type_: str) -> str:

@@ -62,6 +62,8 @@ class LeaderElector:
             raise ValueError("leader election: lease duration > renew deadline > 1.2 x retry period must hold")
         self.leading = False
         self.holder = ""
+        self.observed = trio.Event()
+        """Set when the Lease was first read or written: the API server works."""
         self._client = client
         self._name = lease_name
         self._identity = identity
@@ -154,6 +156,7 @@ class LeaderElector:
     def _observe(self, lease: Object) -> None:
         self._observed = lease.get("spec") or {}
         self._observed_at = trio.current_time()
+        self.observed.set()
         self.holder = self._observed.get("holderIdentity") or ""
 
     def _lease(self, meta: Object, spec: Object) -> Object:

@@ -21,6 +21,7 @@ from ha.world import Host
 
 _QUEUE = 256
 _REMEMBERED = 1024
+_open_channel = trio.open_memory_channel[Object]
 
 
 class EventRecorder:
@@ -33,7 +34,7 @@ class EventRecorder:
         self._host = host
         self._last_us = 0
         """The time in the name of the last event. kubectl prints the events of one second in the order of names."""
-        self._send, self._receive = trio.open_memory_channel[Object](_QUEUE)
+        self._send, self._receive = _open_channel(_QUEUE)
         self._known: OrderedDict[tuple[str, str, str], Object] = OrderedDict()
 
     def record(

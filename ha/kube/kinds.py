@@ -10,6 +10,7 @@ the etcd of a kube-apiserver.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from typing import Any, TypeAlias
 from urllib.parse import quote
 
@@ -17,12 +18,19 @@ Object: TypeAlias = dict[str, Any]
 """A Kubernetes object: its decoded JSON."""
 
 
-@dataclass(frozen=True, slots=True)
+@lru_cache(maxsize=256)
+def _segment(name: str) -> str:
+    return quote(name, safe="")
+
+
+@dataclass(frozen=True, slots=True, eq=False)
 class Kind:
     """One kind of object, at ``/apis/<group>/<version>/namespaces/<ns>/<plural>/<name>``.
 
     `registry` is its name in storage, which differs from the plural for a few old kinds. `storable` is False for a kind
     that can only be posted, such as Binding. `computed` is True for one that can only be read, such as NodeMetrics.
+
+    Each built-in kind is one constant. It is compared and hashed by identity, for speed.
     """
 
     group: str
@@ -76,10 +84,10 @@ class Kind:
         """
         parts = ["/apis", self.group, self.version] if self.group else ["/api", self.version]
         if self.namespaced and namespace is not None:
-            parts += ["namespaces", quote(namespace, safe="")]
+            parts += ["namespaces", _segment(namespace)]
         parts.append(self.plural)
         if name is not None:
-            parts.append(quote(name, safe=""))
+            parts.append(_segment(name))
         if subresource is not None:
             parts.append(subresource)
         return "/".join(parts)
@@ -166,6 +174,33 @@ VALIDATING_WEBHOOK_CONFIGURATION = Kind(
     False,
     categories=("api-extensions",),
 )
+ADMISSION_POLICY = Kind(
+    _ADMISSION,
+    "v1",
+    "ValidatingAdmissionPolicy",
+    "validatingadmissionpolicies",
+    False,
+    (),
+    ("status",),
+    ("api-extensions",),
+)
+ADMISSION_POLICY_BINDING = Kind(
+    _ADMISSION,
+    "v1",
+    "ValidatingAdmissionPolicyBinding",
+    "validatingadmissionpolicybindings",
+    False,
+    categories=("api-extensions",),
+)
+CSI_DRIVER = Kind("storage.k8s.io", "v1", "CSIDriver", "csidrivers", False)
+CSI_NODE = Kind("storage.k8s.io", "v1", "CSINode", "csinodes", False)
+CSI_STORAGE_CAPACITY = Kind("storage.k8s.io", "v1", "CSIStorageCapacity", "csistoragecapacities", True)
+VOLUME_ATTACHMENT = Kind("storage.k8s.io", "v1", "VolumeAttachment", "volumeattachments", False, (), ("status",))
+_FLOW_CONTROL = "flowcontrol.apiserver.k8s.io"
+FLOW_SCHEMA = Kind(_FLOW_CONTROL, "v1", "FlowSchema", "flowschemas", False, (), ("status",))
+PRIORITY_LEVEL = Kind(
+    _FLOW_CONTROL, "v1", "PriorityLevelConfiguration", "prioritylevelconfigurations", False, (), ("status",)
+)
 CERTIFICATE_SIGNING_REQUEST = Kind(
     "certificates.k8s.io",
     "v1",
@@ -219,6 +254,29 @@ CUSTOM_RESOURCE_DEFINITION = Kind(
     registry="apiextensions.k8s.io/customresourcedefinitions",
 )
 
+PASSIVE_KINDS = (
+    LIMIT_RANGE,
+    PRIORITY_CLASS,
+    RUNTIME_CLASS,
+    INGRESS_CLASS,
+    ROLE,
+    ROLE_BINDING,
+    CLUSTER_ROLE,
+    CLUSTER_ROLE_BINDING,
+    MUTATING_WEBHOOK_CONFIGURATION,
+    VALIDATING_WEBHOOK_CONFIGURATION,
+    CSI_DRIVER,
+    CSI_NODE,
+    CSI_STORAGE_CAPACITY,
+    VOLUME_ATTACHMENT,
+    FLOW_SCHEMA,
+    PRIORITY_LEVEL,
+    ADMISSION_POLICY,
+    ADMISSION_POLICY_BINDING,
+)
+"""No controller acts on these kinds. The garbage collector watches them only on demand."""
+PASSIVE_OWNERSHIP = ("kube-system", "garbage-collector-all-kinds")
+"""Namespace and name of the Lease that makes the garbage collector watch `PASSIVE_KINDS`."""
 KINDS: tuple[Kind, ...] = (
     NAMESPACE,
     NODE,
@@ -247,20 +305,10 @@ KINDS: tuple[Kind, ...] = (
     PERSISTENT_VOLUME_CLAIM,
     STORAGE_CLASS,
     RESOURCE_QUOTA,
-    LIMIT_RANGE,
-    PRIORITY_CLASS,
-    RUNTIME_CLASS,
     INGRESS,
-    INGRESS_CLASS,
     NETWORK_POLICY,
     HORIZONTAL_POD_AUTOSCALER,
     HORIZONTAL_POD_AUTOSCALER_V1,
-    ROLE,
-    ROLE_BINDING,
-    CLUSTER_ROLE,
-    CLUSTER_ROLE_BINDING,
-    MUTATING_WEBHOOK_CONFIGURATION,
-    VALIDATING_WEBHOOK_CONFIGURATION,
     CERTIFICATE_SIGNING_REQUEST,
     COMPONENT_STATUS,
     API_SERVICE,
@@ -271,6 +319,7 @@ KINDS: tuple[Kind, ...] = (
     SELF_SUBJECT_REVIEW,
     TOKEN_REVIEW,
     CUSTOM_RESOURCE_DEFINITION,
+    *PASSIVE_KINDS,
 )
 
 _BY_NAME = {(k.api_version, k.kind): k for k in KINDS}

@@ -7,10 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Any
 
-from ha.kube.kinds import Kind, Object
+from ha.kube.kinds import PASSIVE_KINDS, Kind, Object
 
+_PASSIVE = frozenset(kind.kind for kind in PASSIVE_KINDS)
 FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"
 """Finalizers that hold an owner until its dependents are gone, or no longer refer to it."""
 OWNERSHIP_FIELD = "metadata.hasOwnership"
@@ -37,7 +39,8 @@ def namespace_of(obj: Object) -> str:
 
 def object_key(obj: Object) -> tuple[str, str]:
     """Return namespace and name, which identify an object among those of its kind."""
-    return namespace_of(obj), name_of(obj)
+    meta = metadata(obj)
+    return str(meta.get("namespace") or ""), str(meta.get("name") or "")
 
 
 def uid_of(obj: Object) -> str:
@@ -67,13 +70,30 @@ def is_deleting(obj: Object) -> bool:
 def controller_of(obj: Object) -> Object | None:
     """Return the owner reference of the managing controller, if any."""
     owners: Iterable[Any] = metadata(obj).get("ownerReferences") or ()
-    return next((o for o in owners if isinstance(o, dict) and o.get("controller")), None)
+    for owner in owners:
+        if isinstance(owner, dict) and owner.get("controller"):
+            return owner
+    return None
 
 
 def is_controlled_by(obj: Object, owner: Object) -> bool:
     """Report whether `owner` is the managing controller of an object."""
     reference = controller_of(obj)
     return reference is not None and reference.get("uid") == uid_of(owner)
+
+
+def has_passive_ownership(obj: Object) -> bool:
+    """Report whether garbage collection of an object involves one of `PASSIVE_KINDS`."""
+    meta = obj["metadata"]
+    if obj["kind"] in _PASSIVE:
+        return bool(meta.get("ownerReferences") or {FOREGROUND, ORPHAN} & {*meta.get("finalizers", ())})
+    return "ownerReferences" in meta and any(owner["kind"] in _PASSIVE for owner in meta["ownerReferences"])
+
+
+def propagation_of(obj: Object) -> str | None:
+    """Return the propagation policy that the finalizers of an object request, if any."""
+    finalizers = metadata(obj).get("finalizers") or ()
+    return "Orphan" if ORPHAN in finalizers else "Foreground" if FOREGROUND in finalizers else None
 
 
 def owner_reference(owner: Object, kind: Kind) -> Object:
@@ -90,7 +110,12 @@ def owner_reference(owner: Object, kind: Kind) -> Object:
 
 def timestamp(seconds: float) -> str:
     """Format a time as ``metav1.Time``: RFC 3339 in UTC, whole seconds, such as ``2026-11-23T03:49:12Z``."""
-    return datetime.fromtimestamp(int(seconds), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return _format_second(int(seconds))
+
+
+@lru_cache(maxsize=16)
+def _format_second(second: int) -> str:
+    return datetime.fromtimestamp(second, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def micro_time(seconds: float) -> str:

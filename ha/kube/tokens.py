@@ -8,6 +8,10 @@ import orjson
 
 from ha.kube.kinds import Object
 
+SECRET_TYPE = "kubernetes.io/service-account-token"  # noqa: S105  (no secret)
+ACCOUNT_NAME = "kubernetes.io/service-account.name"
+"""The annotation that names the ServiceAccount of a token Secret."""
+LIFETIME_MAX_S = 2**32
 LIFETIME_S = 3600
 """The default lifetime of a token."""
 

@@ -35,8 +35,24 @@ DATA_PROTECTION = "external-provisioner.volume.kubernetes.io/finalizer"
 
 def claim_names(pod: Object) -> list[str]:
     """Return the names of the claims that a Pod uses, each once."""
-    sources = [volume.get("persistentVolumeClaim") for volume in pod["spec"].get("volumes") or ()]
-    return list(dict.fromkeys(source.get("claimName", "") for source in sources if source))
+    volumes = [v for v in pod["spec"].get("volumes") or () if "persistentVolumeClaim" in v or "ephemeral" in v]
+    return list(dict.fromkeys(claim_name(pod, volume) for volume in volumes))
+
+
+def claim_name(pod: Object, volume: Object) -> str:
+    """Return the name of the claim behind a volume of a Pod, or an empty string."""
+    if "ephemeral" in volume:
+        return f"{pod['metadata']['name']}-{volume['name']}"
+    return str(volume.get("persistentVolumeClaim", {}).get("claimName", ""))
+
+
+def ephemeral_claims(pod: Object) -> dict[str, Object]:
+    """Return the templates of the claims that exist only for this Pod, by the name of the claim."""
+    return {
+        claim_name(pod, volume): volume["ephemeral"].get("volumeClaimTemplate", {})
+        for volume in pod["spec"].get("volumes") or ()
+        if "ephemeral" in volume
+    }
 
 
 def is_bound(claim: Object) -> bool:

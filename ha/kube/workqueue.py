@@ -41,7 +41,7 @@ class WorkQueue(Generic[K]):
         self._due: dict[K, float] = {}  # earliest due time of each delayed key; other heap entries are stale
         self._failures: dict[K, int] = {}
         self._sequence = 0
-        self._wake = trio.Event()
+        self._idle = trio.lowlevel.ParkingLot()
         self._adds = self._retries = 0
         self._waited_s, self._worked_s = Histogram(_BUCKETS_S), Histogram(_BUCKETS_S)
 
@@ -68,7 +68,8 @@ class WorkQueue(Generic[K]):
         self._due[key] = due
         self._sequence += 1
         heapq.heappush(self._delayed, (due, self._sequence, key))
-        self._notify()
+        if self._delayed[0][0] == due:
+            self._idle.unpark_all()  # idle workers would sleep past the new deadline
 
     def retry(self, key: K) -> float:
         """Queue a failed key after a delay that doubles with each consecutive failure. Returns the delay."""
@@ -97,7 +98,7 @@ class WorkQueue(Generic[K]):
                 self._waited_s.observe(now_s - self._waiting.pop(key))
                 return key
             with trio.move_on_at(self._delayed[0][0] if self._delayed else float("inf")):
-                await self._wake.wait()
+                await self._idle.park()
 
     def done(self, key: K) -> None:
         """Mark a key as processed. If it was added in the meantime, it is queued again."""
@@ -108,7 +109,7 @@ class WorkQueue(Generic[K]):
     def _push(self, key: K) -> None:
         self._sequence += 1
         heapq.heappush(self._ready, (self._rank(key), self._sequence, key))
-        self._notify()
+        self._idle.unpark()
 
     def add_metrics(self, metrics: Metrics, name: str) -> None:
         """Add the metrics of this queue. `name` distinguishes the queues of a process."""
@@ -125,10 +126,6 @@ class WorkQueue(Generic[K]):
             if self._due.get(key) == due:
                 del self._due[key]
                 self.add(key)
-
-    def _notify(self) -> None:
-        self._wake.set()
-        self._wake = trio.Event()
 
 
 async def run_worker(

@@ -25,7 +25,6 @@ from functools import partial
 from hmac import compare_digest
 from ipaddress import ip_address
 from pathlib import Path
-from secrets import token_urlsafe
 from typing import NoReturn
 
 import msgspec
@@ -70,7 +69,6 @@ async def serve_page(
     """Serve the page of a cluster that stays up. See `ha.experiment.keep`. Errors are in the log ``clients/up.log``."""
     seen = Observations(plan.records(), is_sparse=True)
     faults.on_event = seen.event
-    token = token_urlsafe(16)
     server = Server(
         plan.topology,
         seen,
@@ -79,11 +77,11 @@ async def serve_page(
         now_s=now_s,
         wall_clock=host.wall_clock,
         faults=faults,
-        token=token,
+        token=faults.token,
         net=host.net,
     )
     listener = await host.net.listen(PORT)
-    task_status.started(f"http://{host.address}:{PORT}/#token={token}")
+    task_status.started(f"http://{host.address}:{PORT}/#token={faults.token}")
     try:
         await server.run(listener, partial(observe, host, plan, faults, seen, now_s), host.log)
     except Exception:  # noqa: BLE001  (a bug of the page must not stop the cluster)

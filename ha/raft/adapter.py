@@ -24,6 +24,7 @@ from __future__ import annotations
 import math
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from typing import Any, Self
 
 from pysyncobj import SyncObjConf, syncobj
@@ -71,6 +72,7 @@ class Peer(Node):  # type: ignore[misc]  # PySyncObj is untyped
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
+        self.name = name
         self._hash = zlib.crc32(name.encode())
 
     def __hash__(self) -> int:
@@ -170,6 +172,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
         self.now = clock()
         """The time of the current or last entry."""
         self._peers = {peer: Peer(peer) for peer in sorted(peers)}
+        self._entry_time = partial(getattr, self, "now")
         self.enter()
         others = list(self._peers.values())
         transport = _VoteTransport(self.messages_after_sync)
@@ -199,7 +202,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
     def enter(self) -> None:
         """Read this member's clock, and let PySyncObj see that time. Every entry point calls this first."""
         self.now = self._clock()
-        use_clock(lambda: self.now)
+        use_clock(self._entry_time)
 
     # -- state ---------------------------------------------------------------------------------------------
 
@@ -216,7 +219,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
     def leader(self) -> str | None:
         """The leader that this member follows; itself if it leads."""
         node = self._SyncObj__raftLeader
-        return None if node is None else str(node.id)
+        return None if node is None else node.name
 
     @property
     def term(self) -> int:
@@ -248,7 +251,15 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
 
     def run_tick(self) -> None:
         """Run one tick of PySyncObj. It calls the hooks below, in that order."""
-        self._onTick(0.0)
+        if (
+            self._SyncObj__raftState == _State.FOLLOWER
+            and self._SyncObj__raftLastApplied == self._SyncObj__raftCommitIndex
+            and self.now < self._SyncObj__raftElectionDeadline
+        ):  # most ticks of a follower: PySyncObj itself has nothing to do
+            self.append_proposals()
+            self.compact_log()
+        else:
+            self._onTick(0.0)
 
     def become_follower(self, term: int, leader: str | None) -> None:
         """Adopt a term. With a leader, follow it and restart the election timer."""

@@ -326,6 +326,9 @@ class RaftCore(SyncObjAdapter):
         """Count as a member from now on, but do not vote in this term: the lost disk may have voted in it."""
         self.journal.become_member(founders)
         self.vote_for_self()
+        is_first_founder = len(founders) > 1 and self.journal.disk_id == min(founders.values())
+        if is_first_founder and self._timing.election_s >= FAST_ELECTION_S:  # a short timeout is nearly over by now
+            self.set_election_deadline(self.now + self._timing.heartbeat_s)  # a new cluster has no leader to wait for
 
     def _check_admission(self) -> None:
         if self.is_learner and self.state.disks.get(self.name) == self.journal.disk_id:
@@ -343,7 +346,7 @@ class RaftCore(SyncObjAdapter):
         admissions = self._replicator.take_admissions()
         if not self.is_leader:
             return
-        for command in (*admissions, *(REGULAR + proposal for proposal in proposals)):
+        for command in (*admissions, *map(REGULAR.__add__, proposals)):
             self.journal.append(command, self.journal.last_index + 1, self.term)
         if admissions or proposals or (self._reads and self._reads[-1].sequence > self._replicator.sequence):
             self._replicator.broadcast()

@@ -189,7 +189,8 @@ class Replica(Engine):
             self._take_turn(core)
             if journal.wants_rewriting:
                 self._compacted.unpark_all()
-            self._send_all(core.messages)
+            if core.messages:
+                self._send_all(core.messages)
             if journal.is_dirty:
                 await self._transport.flush()  # before the sync, which may block the whole process
                 begun_s = trio.current_time()
@@ -197,7 +198,8 @@ class Replica(Engine):
                 self.syncs_s.observe(trio.current_time() - begun_s)
             elif self._proposals.has_results:
                 await trio.lowlevel.checkpoint()  # callers run first: the messages only carry the commit index
-            self._send_all(core.messages_after_sync)
+            if core.messages_after_sync:
+                self._send_all(core.messages_after_sync)
             await self._transport.flush()
 
     def _send_all(self, messages: list[tuple[str, Message]]) -> None:
@@ -218,15 +220,19 @@ class Replica(Engine):
         self._proposals.has_results = False
         while self._inbox:
             self._handle(core, *self._inbox.popleft())
-        self._room.unpark_all()
-        self._send_proposals(core)
-        self._request_read_index(core)
+        if self._room:
+            self._room.unpark_all()
+        if self._proposals.has_unsent:
+            self._send_proposals(core)
+        if self._new_reads:
+            self._request_read_index(core)
         core.tick()
         if not core.is_learner and self._proposals.lacks_session:
             self._start_session(core)
         for token, index in core.take_reads():
             self._on_read_index(token, index)
-        self._finish_reads(core.applied_index)
+        if self._confirmed_reads:
+            self._finish_reads(core.applied_index)
         if self._set_leadership(core.leader, core.term, core.role):
             self._resend()
 
@@ -300,7 +306,7 @@ class Replica(Engine):
 
     def _request_read_index(self, core: RaftCore) -> None:
         leader = core.leader
-        if not self._new_reads or leader is None:
+        if leader is None:
             return
         self._last_read_request += 1
         self._requested_reads[self._last_read_request], self._new_reads = self._new_reads, []
@@ -331,12 +337,11 @@ class Replica(Engine):
                 self._confirmed_reads.append((index, reads))
 
     def _finish_reads(self, applied_index: int) -> None:
-        if self._confirmed_reads:
-            for index, reads in self._confirmed_reads:
-                if index <= applied_index:
-                    for read in reads:
-                        read.finish()
-            self._confirmed_reads = [(index, reads) for index, reads in self._confirmed_reads if index > applied_index]
+        for index, reads in self._confirmed_reads:
+            if index <= applied_index:
+                for read in reads:
+                    read.finish()
+        self._confirmed_reads = [(index, reads) for index, reads in self._confirmed_reads if index > applied_index]
 
     # -- called by the transport ---------------------------------------------------------------------------
 

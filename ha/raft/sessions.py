@@ -145,6 +145,10 @@ class Proposals:
         self._unsent = list(self._pending)
         return bool(self._unsent)
 
+    @property
+    def has_unsent(self) -> bool:
+        return bool(self._unsent)
+
     def take_unsent(self) -> list[bytes]:
         """Return the requests to send to the leader. Empty while the log would drop them."""
         if not self._unsent or self.lacks_session:

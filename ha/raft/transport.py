@@ -384,7 +384,9 @@ class PeerTransport:
     def _deliver(self, peer: str, decoder: FrameDecoder, epoch: trio.CancelScope) -> bool:
         """Deliver all complete frames, unless the connection is superseded. Return whether one was a ping."""
         pinged = False
-        while not epoch.cancel_called and (frame := decoder.next_frame()) is not None:
+        if epoch.cancel_called:
+            return False
+        while (frame := decoder.next_frame()) is not None:
             if not isinstance(frame, _CONTROL):
                 self._handler.on_message(peer, frame)
             elif isinstance(frame, Ping):

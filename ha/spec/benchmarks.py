@@ -320,6 +320,9 @@ class Memory(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tr
 
     objects: Annotated[int, Meta(ge=1, le=100_000, description="The number of ConfigMaps.")] = 2000
     object_bytes: Annotated[int, Meta(ge=1, le=100_000, description="The data of each.")] = 1024
+    idle_at_most_mib: Annotated[
+        _Factor | None, Meta(description="Target: the memory of the whole cluster, with its supervisor, when ready.")
+    ] = None
     total_at_most_mib: Annotated[
         _Factor | None, Meta(description="Target: the memory of the whole cluster with all objects.")
     ] = None

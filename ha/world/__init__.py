@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
+from functools import cache
 from ipaddress import IPv4Network
 from random import Random
 from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM, Signals
@@ -27,7 +28,7 @@ from uuid import UUID
 
 import msgspec
 
-from ha.world.containers import Command, Container, Mount, NoCommandsError
+from ha.world.containers import Command, Container, ContainerSpec, Mount, NoCommandsError
 from ha.world.disturbances import (
     Bandwidth,
     BitFlip,
@@ -56,6 +57,7 @@ __all__ = [
     "ClockRate",
     "Command",
     "Container",
+    "ContainerSpec",
     "CopyResult",
     "Credentials",
     "Cut",
@@ -106,6 +108,7 @@ Evidence: TypeAlias = Mapping[str, object]
 """Observed proof that a fault took effect. JSON-able, for people: ``{"exited": {"kubelet": 4711}}``."""
 
 
+@cache
 def external_source(subnet: str) -> str:
     """Return the address from which an external program of a node connects. `subnet`: the node's `Host.subnet`.
 
@@ -303,8 +306,8 @@ class Processes(Protocol):
         """Read complete lines from a process's log. Returns them and the next position. Each begins with its time."""
         ...
 
-    def container(self, name: str, mounts: Sequence[Mount], files: Mapping[str, bytes]) -> Container:
-        """The container of this process. Call it once. `name`: its host name. `files`: what it contains at first.
+    def container(self, spec: ContainerSpec, files: Mapping[str, bytes]) -> Container:
+        """The container of this process. Call it once. `files`: what it contains at first.
 
         The real world runs programs of this machine. The simulated one only imitates the duration and exit code of
         simple commands.
@@ -377,10 +380,6 @@ class Host(Protocol):
 
     def secret_bytes(self, count: int) -> bytes:
         """Random bytes for a key. Unlike `random`, they depend on the seed only in a simulation."""
-        ...
-
-    def actual_port(self, port: int) -> int:
-        """The port at which commands in containers reach a listener on `port`. Without root, low ports are moved."""
         ...
 
     def wall_clock(self) -> float:

@@ -23,6 +23,18 @@ class Mount(msgspec.Struct, frozen=True):
     read_only: bool = False
 
 
+class ContainerSpec(msgspec.Struct, frozen=True, kw_only=True):
+    host_name: str
+    mounts: Sequence[Mount] = ()
+    directory: str = "/"
+    """The working directory. It is created if it is missing."""
+    user: int = 0
+    group: int = 0
+    """The user and group ids that commands see. The ids do not change which files a command owns."""
+    read_only: bool = False
+    """Whether commands can write only to mounts."""
+
+
 class Command(Protocol):
     """A running command of a container, with its standard streams."""
 

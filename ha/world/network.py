@@ -42,7 +42,7 @@ class Dialler(Protocol):
 
 
 class Network(Dialler, Protocol):
-    """Byte streams between nodes. There is no DNS: components are configured with addresses."""
+    """Byte streams between nodes. Components use no DNS: they are configured with addresses."""
 
     async def dial(self, address: Address, *, tls: Credentials | None = None) -> Stream:
         """See `Dialler.dial`. With `tls`, the server needs a certificate of that authority for this address.
@@ -69,6 +69,13 @@ class Network(Dialler, Protocol):
 
         `tls`: clients must use TLS, and send first. They need a certificate from that authority.
         `allow_anonymous` also accepts clients without one. The first receive sets the stream's ``identity``.
+        """
+        ...
+
+    async def serve_datagrams(self, port: int, respond: Callable[[bytes], bytes]) -> None:
+        """Respond to UDP requests until cancelled. An empty response is not sent. Raises OSError if the port is taken.
+
+        Only external programs send datagrams, so a simulation receives none. Faults of links do not affect them.
         """
         ...
 

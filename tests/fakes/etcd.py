@@ -1,7 +1,8 @@
 """A client of a store in memory: the state machine of `ha.etcd` behind the methods that the API server uses.
 
 Faults: `unavailable` refuses every request, `silent` lets every request time out, `lose_next_response` applies the next
-write and loses the response, `drop_watches` ends every watch, `watches_stalled` delays all events.
+write and loses the response, `drop_watches` ends every watch, `watches_stalled` delays all events, `read_delay_s`
+delays the responses to reads.
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ class FakeEtcd:
         self.silent = False
         self.lose_next_response = False
         self.watches_stalled = False
+        self.read_delay_s = 0.0
         self.requests = 0
         self._drop = trio.Event()
         self._leases = 0
@@ -60,6 +62,8 @@ class FakeEtcd:
         await self._reach()
         request = RangeRequest(key, range_end, limit=limit, revision=revision, count_only=count_only)
         result = self.machine.store.range(request)
+        if self.read_delay_s:
+            await trio.sleep(self.read_delay_s)
         if isinstance(result, GrpcStatus):
             raise make_error(result.code, result.message)
         return result

@@ -6,10 +6,15 @@ from random import Random
 from typing import Any
 
 from ha.kube.kinds import (
+    ADMISSION_POLICY,
+    ADMISSION_POLICY_BINDING,
     CERTIFICATE_SIGNING_REQUEST,
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,
     CRON_JOB,
+    CSI_DRIVER,
+    CSI_NODE,
+    CSI_STORAGE_CAPACITY,
     CUSTOM_RESOURCE_DEFINITION,
     DAEMON_SET,
     DEPLOYMENT,
@@ -17,6 +22,7 @@ from ha.kube.kinds import (
     ENDPOINTS,
     EVENT,
     EVENT_V1,
+    FLOW_SCHEMA,
     HORIZONTAL_POD_AUTOSCALER,
     HORIZONTAL_POD_AUTOSCALER_V1,
     INGRESS,
@@ -32,6 +38,7 @@ from ha.kube.kinds import (
     POD,
     POD_DISRUPTION_BUDGET,
     POD_TEMPLATE,
+    PRIORITY_LEVEL,
     REPLICA_SET,
     REPLICATION_CONTROLLER,
     RESOURCE_QUOTA,
@@ -42,6 +49,7 @@ from ha.kube.kinds import (
     STATEFUL_SET,
     STORAGE_CLASS,
     VALIDATING_WEBHOOK_CONFIGURATION,
+    VOLUME_ATTACHMENT,
     Kind,
     Object,
 )
@@ -104,6 +112,14 @@ VALID: dict[Kind, Object] = {
     MUTATING_WEBHOOK_CONFIGURATION: {"webhooks": [WEBHOOK]},
     VALIDATING_WEBHOOK_CONFIGURATION: {"webhooks": [WEBHOOK]},
     CERTIFICATE_SIGNING_REQUEST: {"spec": {"request": "YQ==", "signerName": "example.com/a", "usages": ["any"]}},
+    CSI_DRIVER: {"spec": {"tokenRequests": [{"audience": "a"}]}},
+    CSI_NODE: {"spec": {"drivers": [{"name": "a", "nodeID": "b"}]}},
+    CSI_STORAGE_CAPACITY: {"storageClassName": "a"},
+    VOLUME_ATTACHMENT: {"spec": {"attacher": "a", "nodeName": "b", "source": {"persistentVolumeName": "c"}}},
+    FLOW_SCHEMA: {"spec": {"priorityLevelConfiguration": {"name": "a"}}},
+    PRIORITY_LEVEL: {"spec": {"type": "Exempt"}},
+    ADMISSION_POLICY: {"spec": {"matchConstraints": {"resourceRules": WEBHOOK["rules"]}}},
+    ADMISSION_POLICY_BINDING: {"spec": {"policyName": "a", "validationActions": ["Deny"]}},
 }
 STORED = [kind for kind in KINDS if kind.storable]
 SCALARS = {

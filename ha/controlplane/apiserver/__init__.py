@@ -146,7 +146,8 @@ async def run(
     )
 
     async def create_system_objects() -> None:
-        access.tokens.key = await system_objects.create()
+        access.tokens.key, revision = await system_objects.create()
+        await cache.wait_revision(revision)
         health.bootstrapped = True
         await system_objects.keep()
 

@@ -1,7 +1,7 @@
 """Creates the objects that every cluster has, and the key that signs tokens.
 
-All API servers do this, and the first one succeeds. They also restore deleted objects. The key, the standard roles and
-the endpoints of the API take one transaction, because thirty writes would delay the start of a cluster.
+All API servers do this, and the first one succeeds. They also restore deleted objects. One transaction writes the key
+and all objects, because forty writes would delay the start of a cluster.
 
 The Service ``kubernetes`` leads to the load balancer, which knows the healthy servers. Upstream lists every server
 there, at the cost of periodic writes.
@@ -12,13 +12,13 @@ from __future__ import annotations
 from copy import deepcopy
 from ipaddress import IPv4Network
 
+import orjson
 import trio
 
 from ha.controlplane.apiserver.access import standard_roles
-from ha.controlplane.apiserver.codec import codec_of
 from ha.controlplane.apiserver.priority import SYSTEM_CLASSES
 from ha.controlplane.apiserver.registry import Registry
-from ha.controlplane.apiserver.store import Check, Write
+from ha.controlplane.apiserver.store import Check, Stored, Write
 from ha.kube.errors import ApiError
 from ha.kube.kinds import (
     CLUSTER_ROLE,
@@ -40,7 +40,7 @@ _SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease", "default"
 _SIGNING_KEY = "service_account_key"
 """Its place in the store, outside of ``/registry/``."""
 _KEY_BYTES = 32
-_RETRY_S = 0.2
+_RETRY_S = 0.1
 _CHECK_PERIOD_S = 10.0
 
 
@@ -54,42 +54,49 @@ class SystemObjects:
         self._endpoint = endpoint
         self._daemon_sets = daemon_sets
 
-    async def create(self) -> bytes:
-        """Create all objects. Retry until they exist. Return the key that signs tokens."""
+    async def create(self) -> tuple[bytes, int]:
+        """Create all objects in a new store. Return the key that signs tokens, and the revision of their creation."""
         while (key := await self._initialize()) is None:
             await trio.sleep(_RETRY_S)
-        for kind, namespace, obj in self._objects():
-            while not await self._ensure(kind, namespace, obj):
-                await trio.sleep(_RETRY_S)
-        return key
+        return key.value, key.revision
 
     async def keep(self) -> None:
         """Restore deleted objects, forever. The cache contains those that exist, so the store gets no requests."""
-        objects = self._objects() + self._initial_objects()
+        objects = self._objects()
         while True:
             await trio.sleep(_CHECK_PERIOD_S)
             for kind, namespace, obj in objects:
                 await self._ensure(kind, namespace, obj)
 
-    async def _initialize(self) -> bytes | None:
-        """Write the key and the initial objects, unless the key exists. Return the key, or None after an error."""
+    async def _initialize(self) -> Stored | None:
+        """Write the key and all objects, unless the key exists. Return the key, or None after an error."""
         store = self._registry.store
         try:
             if stored := await store.get(_SIGNING_KEY):
-                return stored.value
+                return stored
             key = self._host.secret_bytes(_KEY_BYTES).hex().encode()
             writes = [Write(_SIGNING_KEY, key)]
-            for kind, namespace, obj in self._initial_objects():
-                meta = obj["metadata"] | self._registry.new_metadata()
-                writes.append(Write(kind.key(namespace, meta["name"]), codec_of(kind).encode(obj | {"metadata": meta})))
+            for kind, namespace, obj in self._objects():
+                writes += self._writes(kind, namespace, obj)
             commit = await store.commit([Check(_SIGNING_KEY, 0)], writes)
         except ApiError as error:
             self._host.log("could not initialize the store, retrying", error=str(error))
             return None
-        return key if commit.succeeded else commit.current[_SIGNING_KEY].value
+        return Stored(_SIGNING_KEY, key, commit.revision) if commit.succeeded else commit.current[_SIGNING_KEY]
 
-    def _initial_objects(self) -> list[tuple[Kind, str | None, Object]]:
-        """Return the objects of the first transaction. They need no defaults."""
+    def _writes(self, kind: Kind, namespace: str | None, obj: Object) -> list[Write]:
+        """Return the writes that create a valid object and its claims."""
+        strategy, key = self._registry.strategies[kind], kind.key(namespace, obj["metadata"]["name"])
+        obj = orjson.loads(orjson.dumps(obj))
+        self._registry.accept(strategy, namespace, obj)
+        obj["metadata"] |= self._registry.new_metadata() | ({"generation": 1} if strategy.generation else {})
+        strategy.prepare_for_create(obj)
+        strategy.default(obj)
+        if strategy.allocate is not None:
+            strategy.allocate(obj)
+        return [Write(key, strategy.codec.encode(obj)), *(Write(claim, key.encode()) for claim in strategy.claims(obj))]
+
+    def _endpoints(self) -> list[tuple[Kind, str | None, Object]]:
         meta, ip = {"name": "kubernetes", "namespace": "default"}, self._endpoint.ip
         ports = [{"name": "https", "port": self._endpoint.port, "protocol": "TCP"}]
         unmirrored = {**meta, "labels": {"endpointslice.kubernetes.io/skip-mirror": "true"}}
@@ -100,8 +107,6 @@ class SystemObjects:
             "ports": ports,
         }
         return [
-            *((CLUSTER_ROLE, None, role) for role in standard_roles.ROLES),
-            *((CLUSTER_ROLE_BINDING, None, binding) for binding in standard_roles.BINDINGS),
             (ENDPOINTS, "default", {"metadata": unmirrored, "subsets": [{"addresses": [{"ip": ip}], "ports": ports}]}),
             (ENDPOINT_SLICE, "default", endpoint_slice),
         ]
@@ -128,10 +133,13 @@ class SystemObjects:
             *classes,
             (SERVICE, "default", service),
             (STORAGE_CLASS, None, storage_class),
+            *((CLUSTER_ROLE, None, role) for role in standard_roles.ROLES),
+            *((CLUSTER_ROLE_BINDING, None, binding) for binding in standard_roles.BINDINGS),
+            *self._endpoints(),
         ]
 
-    async def _ensure(self, kind: Kind, namespace: str | None, obj: Object) -> bool:
-        """Create an object unless it exists. Return whether it does."""
+    async def _ensure(self, kind: Kind, namespace: str | None, obj: Object) -> None:
+        """Create an object unless it exists."""
         registry, name = self._registry, obj["metadata"]["name"]
         try:
             found, _ = await registry.find(registry.strategies[kind], kind.key(namespace, name))
@@ -140,5 +148,3 @@ class SystemObjects:
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 self._host.log("could not create system object, retrying", kind=kind.kind, name=name, error=str(error))
-                return False
-        return True

@@ -73,6 +73,7 @@ class ResourceCache:
 
     def __init__(self, strategy: Strategy, *, log_size: int) -> None:
         self.strategy = strategy
+        self._codec, self._prefix = strategy.codec, strategy.kind.prefix
         self._log_size = log_size
         self._entries: dict[str, Entry] = {}
         self._paths: list[str] = []  # sorted
@@ -82,7 +83,7 @@ class ResourceCache:
         self._log_bytes = 0
         self._cursors_on: dict[str, list[int]] = {}  # by node: where the log has changes of its Pods
         self._oldest_revision = 0
-        self._changed = trio.Event()
+        self._changed = trio.lowlevel.ParkingLot()  # watches that are not limited to one node
         self._changed_on: dict[str, trio.Event] = {}
         """By node. So the change of a Pod wakes only the kubelet of its node, and not all of them."""
 
@@ -120,10 +121,10 @@ class ResourceCache:
 
     def decode(self, stored: Stored) -> Entry:
         """Return the entry of a stored object. It is not added to the cache."""
-        codec = self.strategy.codec
+        codec = self._codec
         raw = codec.normalize(stored.value)
         obj = codec.decode(raw, stored.revision)
-        path = stored.key.removeprefix(self.strategy.kind.prefix)
+        path = stored.key.removeprefix(self._prefix)
         return Entry(path, raw, stored.revision, labels_of(obj), self.strategy.selectable_fields(obj))
 
     def replace(self, entries: Iterable[Entry], revision: int) -> None:
@@ -152,8 +153,9 @@ class ResourceCache:
             self._append(Change("DELETED", revision, old, None))
 
     def _append(self, change: Change) -> None:
-        self._index(change.old, change.new)
-        nodes = change.nodes
+        nodes = change.nodes if NODE_NAME in self.strategy.field_names else []
+        if nodes:
+            self._index(change.old, change.new)
         for node in nodes:
             self._cursors_on.setdefault(node, []).append(self.end)
         self._log.append(change)
@@ -163,7 +165,8 @@ class ResourceCache:
         if self.end % max(1, self._log_size // 2) == 0:
             self._notify()  # so that idle watches of nodes advance before the log drops their position
             return
-        self._wake_general()
+        if self._changed:
+            self._changed.unpark_all()
         for node in nodes:
             if (event := self._changed_on.pop(node, None)) is not None:
                 event.set()
@@ -179,15 +182,10 @@ class ResourceCache:
 
     def _notify(self) -> None:
         """Wake all watches."""
-        self._wake_general()
+        self._changed.unpark_all()
         for event in self._changed_on.values():
             event.set()
         self._changed_on = {}
-
-    def _wake_general(self) -> None:
-        """Wake the watches that are not limited to one node."""
-        self._changed.set()
-        self._changed = trio.Event()
 
     @property
     def oldest_revision(self) -> int:
@@ -219,8 +217,7 @@ class ResourceCache:
 
     async def wait_change(self, node: str | None = None) -> None:
         """Wait for the next change. `node`: of a Pod on this node, although other changes may end the wait, too."""
-        event = self._changed if node is None else self._changed_on.setdefault(node, trio.Event())
-        await event.wait()
+        await (self._changed.park() if node is None else self._changed_on.setdefault(node, trio.Event()).wait())
 
 
 class WatchCache:
@@ -241,7 +238,7 @@ class WatchCache:
         self.following = False
         """Whether the watch is open."""
         self.restarts = 0
-        self._advanced = trio.Event()
+        self._advanced = trio.lowlevel.ParkingLot()
         for strategy in strategies.values():
             self.add(strategy)
 
@@ -292,7 +289,7 @@ class WatchCache:
     async def wait_revision(self, revision: int) -> None:
         """Wait until the caches have all changes up to a revision. The caller sets a deadline."""
         while self.revision < revision:
-            await self._advanced.wait()
+            await self._advanced.park()
 
     async def _read_all(self) -> None:
         found: dict[ResourceCache, list[Entry]] = {cache: [] for cache in self.caches.values()}
@@ -356,8 +353,8 @@ class WatchCache:
     def _advance(self, revision: int) -> None:
         if revision > self.revision:
             self.revision = revision
-            self._advanced.set()
-            self._advanced = trio.Event()
+            if self._advanced:
+                self._advanced.unpark_all()
 
     def _caches_of(self, key: str) -> Sequence[ResourceCache]:
         """Find the caches by prefix, which has one or two segments below ``/registry/``."""

@@ -21,8 +21,8 @@ from ha.controlplane.apiserver.strategies.system import UNDELETABLE_NAMESPACES
 from ha.controlplane.apiserver.strategy import Strategy
 from ha.kube import errors
 from ha.kube.errors import ApiError
-from ha.kube.kinds import NAMESPACE, PRIORITY_CLASS, Object
-from ha.kube.meta import FOREGROUND, ORPHAN, timestamp
+from ha.kube.kinds import JOB, NAMESPACE, PRIORITY_CLASS, REPLICATION_CONTROLLER, Object
+from ha.kube.meta import FOREGROUND, ORPHAN, is_deleting, propagation_of, timestamp
 
 _GRACE_PERIOD_MAX_S = 2**32
 """Keeps ``deletionTimestamp`` below the year 9999, the limit of `datetime`."""
@@ -102,7 +102,7 @@ class Deletion:
         if new is None:
             writes = [Write(current.key, None), *(Write(c, None) for c in strategy.claims(old))]
         else:
-            writes = [Write(current.key, raw)]
+            writes = [Write(current.key, raw), *self._registry.collector_writes(new)]
         commit = await self._store.commit([Check(current.key, current.revision)], writes)
         return WriteResult(raw, commit.revision, uid, deleted=new is None) if commit.succeeded else commit.current
 
@@ -111,7 +111,11 @@ class Deletion:
         meta = old["metadata"]
         requested_s = options.grace_period_seconds
         grace_period_s = strategy.grace_period_s(old, requested_s) if strategy.grace_period_s else 0
-        policy = None if strategy.ttl_s else options.policy  # the garbage collector ignores objects that expire
+        policy = options.policy
+        if policy is None and strategy.kind in (JOB, REPLICATION_CONTROLLER) and not is_deleting(old):
+            policy = propagation_of(old) or "Orphan"  # upstream keeps this old default for these two kinds
+        if strategy.ttl_s:
+            policy = None  # the garbage collector would not remove the finalizer
         finalizers = _finalizers(meta.get("finalizers") or [], policy)
         if grace_period_s == 0 and not finalizers and not strategy.is_held(old):
             return None

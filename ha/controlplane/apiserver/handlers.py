@@ -44,6 +44,7 @@ from ha.controlplane.apiserver.subresources import (
     bind,
     finalize,
     scale_of,
+    set_replicas,
     update_ephemeral_containers,
     update_scale,
 )
@@ -104,7 +105,11 @@ class Handlers:
             return await self._post_binding(request, route)
         if not route.kind.storable:
             return await self._post_review(request, route)
-        return await self._verbs[verb](request, self._registry.strategies[route.kind], route)
+        strategy = self._registry.strategies[route.kind]
+        response = await self._verbs[verb](request, strategy, route)
+        if strategy.deprecation and isinstance(response, Response):
+            response = add_warnings(response, [strategy.deprecation])
+        return response
 
     async def _write(self, request: Request, strategy: Strategy, route: Route) -> Response:
         decoder = Decoder(request)
@@ -174,7 +179,9 @@ class Handlers:
     async def _patch(self, request: Request, strategy: Strategy, route: Route, decoder: Decoder) -> Response:
         assert route.name is not None, "a patch has a name"
         if media_type_of(request) == APPLY:
-            return await self._apply(request, strategy, route, decoder)
+            return await (self._apply_scale if route.subresource == "scale" else self._apply)(
+                request, strategy, route, decoder
+            )
         is_scale = route.subresource == "scale"
         kind = SCALE if is_scale else route.kind
         manager = manager_of(request, route.subresource)
@@ -203,7 +210,7 @@ class Handlers:
         if route.name != config["metadata"].setdefault("name", route.name):
             raise _name_mismatch(config, str(route.name))
         parts = {"apiVersion", "kind", "metadata", "status"} if route.subresource else config.keys() - {"status"}
-        config = {name: value for name, value in config.items() if name in parts}
+        config = {name: value for name, value in config.items() if name in parts or not strategy.has_status}
 
         def transform(old: Object) -> Object:
             now = timestamp(self._registry.wall_clock())
@@ -230,6 +237,25 @@ class Handlers:
             except ApiError as error:
                 if error.reason != "AlreadyExists":
                     raise
+
+    async def _apply_scale(self, request: Request, strategy: Strategy, route: Route, decoder: Decoder) -> Response:
+        """Handle server-side apply of a Scale: apply only its replica count to the workload."""
+        assert route.name is not None, "a scale has a name"
+        applied = parse_apply(request, route.subresource)
+        check_kind(applied.config, SCALE)
+        scale = decoder.decode_applied(SCALE, applied.config)
+        if "replicas" not in scale.get("spec", {}):
+            raise errors.bad_request("an applied Scale needs spec.replicas")
+        config = set_replicas({"metadata": {}}, route.name, scale, strategy.scale)
+        now = timestamp(self._registry.wall_clock())
+
+        def transform(old: Object) -> Object:
+            return apply(old, _copy(config), route.kind, applied.manager, force=applied.force, now=now)
+
+        result = await self._registry.update(
+            strategy, route.namespace, route.name, transform, dry_run=_dry_run(request)
+        )
+        return self._respond_scale(request, strategy, strategy.codec.decode(result.raw, result.revision))
 
     async def _update(
         self, request: Request, strategy: Strategy, route: Route, transform: Transform, manager: Manager | None

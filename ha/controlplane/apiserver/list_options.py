@@ -40,11 +40,11 @@ class Selection:
 
     def matches(self, entry: Entry) -> bool:
         """Whether the selectors match an object. The caller checks the path."""
-        return self.labels.matches(entry.labels) and self.fields.matches(entry.fields)
+        return self.fields.matches(entry.fields) and self.labels.matches(entry.labels)
 
     @property
     def has_selectors(self) -> bool:
-        return bool(self.labels) or bool(self.fields)
+        return bool(self.fields) or bool(self.labels)
 
 
 class ContinueToken(msgspec.Struct, frozen=True):

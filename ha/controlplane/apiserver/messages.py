@@ -1,7 +1,7 @@
 """The protobuf messages of the served kinds: number, name and type of every field, in ``messages.txt``.
 
 They are the wire contract that upstream publishes in the files generated.proto of k8s.io/api and k8s.io/apimachinery,
-here that of v1.37. The meaning of a number never changes. A type is written as follows:
+here that of v1.32 or later. The meaning of a number never changes. A type is written as follows:
 
     string  int  float  bool     scalars as in JSON
     bytes                        base64 text in JSON
@@ -19,6 +19,8 @@ from functools import cache
 from pathlib import Path
 
 import msgspec
+
+from ha.kube.kinds import Object
 
 _MESSAGES = Path(__file__).with_suffix(".txt").read_text(encoding="utf-8")
 
@@ -42,3 +44,25 @@ def fields_of(message: str) -> dict[int, Field]:
         int(number): Field(name, type_, is_list=mark == "*", is_map=bracket == "{", keeps_zero=mark == "!")
         for number, name, bracket, type_, mark in _FIELD.findall(_BY_NAME[message])
     }
+
+
+@cache
+def _json_fields(message: str) -> dict[str, Field]:
+    fields: dict[str, Field] = {}
+    for field in fields_of(message).values():
+        fields |= _json_fields(field.type) if field.name == "." else {field.name: field}
+    return fields
+
+
+def omit_empty(message: str, obj: Object) -> None:
+    """Remove the empty fields that Go omits. Otherwise an object that a Go client writes back would look changed."""
+    fields = _json_fields(message)
+    for name in obj.keys() & fields.keys():
+        field, value = fields[name], obj[name]
+        is_message = field.type in _BY_NAME and not field.is_map
+        if not value and not field.keeps_zero and (field.is_list or not is_message):
+            del obj[name]
+        elif is_message:
+            for item in value if field.is_list else (value,):
+                if isinstance(item, dict):  # a quantity, for example, is a string in JSON
+                    omit_empty(field.type, item)

@@ -37,6 +37,7 @@ _FORMS = ({"Table", "PartialObjectMetadata"}, {"Table", "PartialObjectMetadataLi
 _FORM_VERSIONS = {"v1", "v1beta1"}
 _DISCOVERY_VERSIONS = {"v2", "v2beta1"}
 _INCLUDED = {"Metadata", "Object", "None"}
+_PRETTY_USER_AGENTS = ("curl", "Wget", "Mozilla/5.0")
 _EXCERPT_BYTES = 30
 _GO_MESSAGES = (
     ("Expecting property name", "looking for beginning of object key string"),
@@ -182,8 +183,11 @@ def _excerpt(body: bytes) -> str:
 
 
 def json_response(request: Request, body: bytes, status: int = 200) -> Response:
-    """Return a response with a JSON body, indented for ``?pretty=true``. It ends with a line break, as from Go."""
-    if "pretty=" in request.target and request.query.get("pretty") in {"true", "1"}:
+    """Return a JSON response that ends with a newline. Indent it for curl, wget, browsers and ``?pretty=true``."""
+    pretty = request.query.get("pretty") if "pretty=" in request.target else None
+    if pretty in {"true", "1"} or (
+        not pretty and request.headers.get("user-agent", "").startswith(_PRETTY_USER_AGENTS)
+    ):
         body = orjson.dumps(orjson.loads(body), option=orjson.OPT_INDENT_2)
     return Response(status, body + b"\n", headers=HEADERS)
 

@@ -13,7 +13,9 @@ from typing import Any, Literal
 
 import orjson
 
+from ha.controlplane.apiserver.enums import add_enums
 from ha.controlplane.apiserver.openapi_protobuf import encode_openapi
+from ha.controlplane.apiserver.patching import patch_types
 from ha.controlplane.apiserver.structural import PRESERVE
 from ha.kube.custom_kinds import CustomKind
 from ha.kube.kinds import Kind, Object
@@ -44,6 +46,7 @@ class OpenApi:
     def __init__(self, kinds: Sequence[Kind]) -> None:
         self._kinds = kinds
         self._definitions = {**definitions(), **{definition_of(k): schema_of(k) for k in kinds if _is_custom(k)}}
+        self._definitions |= {_list_name(kind): _list_schema(kind) for kind in kinds if kind.storable}
         self._versions: dict[str, list[Kind]] = {}  # the kinds of each document of version 3, such as apis/apps/v1
         for kind in kinds:
             self._versions.setdefault(f"{'apis' if kind.group else 'api'}/{kind.api_version}", []).append(kind)
@@ -81,7 +84,7 @@ class OpenApi:
 
     def _schemas(self, kinds: list[Kind]) -> dict[str, Schema]:
         schemas: dict[str, Schema] = {}
-        todo = [definition_of(kind) for kind in kinds]
+        todo = [_list_name(kind) if kind.storable else definition_of(kind) for kind in kinds]
         while todo:
             name = todo.pop()
             if name not in schemas:
@@ -89,11 +92,32 @@ class OpenApi:
                 if name in _V3_TYPES:
                     del schemas[name]["type"]
                     schemas[name]["oneOf"] = _V3_TYPES[name]
+        add_enums(schemas)
         return schemas
 
 
 def _is_custom(kind: Kind) -> bool:
     return isinstance(kind, CustomKind)
+
+
+def _list_name(kind: Kind) -> str:
+    return definition_of(kind).removesuffix(kind.kind) + kind.list_kind
+
+
+def _list_schema(kind: Kind) -> Schema:
+    text, item = {"type": "string"}, {"$ref": REFERENCE + definition_of(kind)}
+    meta = {"continue": text, "remainingItemCount": {"type": "integer"}, "resourceVersion": text, "selfLink": text}
+    return {
+        "type": "object",
+        "required": ["items"],
+        "properties": {
+            "apiVersion": text,
+            "items": {"description": f"List of {kind.plural}", "type": "array", "items": item},
+            "kind": text,
+            "metadata": {"type": "object", "properties": meta},
+        },
+        "x-kubernetes-group-version-kind": [{"group": kind.group, "version": kind.version, "kind": kind.list_kind}],
+    }
 
 
 def _to_v2(schema: Schema) -> Schema:
@@ -145,7 +169,9 @@ def _operations(kind: Kind, version: Literal[2, 3]) -> dict[str, Object]:
         return {collection: {"get": read}, f"{collection}/{{name}}": {"get": operation}}
     if not kind.storable:
         return {collection: {"post": write}}
+    content = {name: {"schema": {"type": "object"}} for name in patch_types(kind)}
+    patch = write if version == 2 else {**write, "requestBody": {"content": content}}
     return {
         collection: {"get": read, "post": write, "delete": operation},
-        f"{collection}/{{name}}": {"get": operation, "put": write, "patch": write, "delete": operation},
+        f"{collection}/{{name}}": {"get": operation, "put": write, "patch": patch, "delete": operation},
     }

@@ -17,10 +17,14 @@ from ha.kube.schemas import schema_of
 from ha.kube.strategic_merge import strategic_merge
 
 
+def patch_types(kind: Kind) -> list[str]:
+    return [name for name in PATCH_TYPES if name != STRATEGIC_MERGE or not isinstance(kind, CustomKind)]
+
+
 def parse_patch(request: Request, kind: Kind) -> Callable[[Object], Object]:
     """Return the function that applies a patch to an object. Raises ApiError (415) for an unsupported patch type."""
     media_type = media_type_of(request)
-    supported = [name for name in PATCH_TYPES if name != STRATEGIC_MERGE or not isinstance(kind, CustomKind)]
+    supported = patch_types(kind)
     if media_type not in supported:
         if media_type.startswith("application/") and "patch" in media_type:
             accepted = ", ".join(supported)

@@ -16,59 +16,11 @@ from functools import lru_cache, partial
 from ha.controlplane.apiserver import cells, policy_cells
 from ha.controlplane.apiserver.cells import Cell, CellFunction
 from ha.controlplane.apiserver.subresources import SCALE
+from ha.kube import kinds
 from ha.kube.conditions import condition_status
 from ha.kube.custom_kinds import CustomKind
 from ha.kube.jsonpath import JsonPath
-from ha.kube.kinds import (
-    API_SERVICE,
-    CERTIFICATE_SIGNING_REQUEST,
-    CLUSTER_ROLE,
-    CLUSTER_ROLE_BINDING,
-    COMPONENT_STATUS,
-    CONFIG_MAP,
-    CONTROLLER_REVISION,
-    CRON_JOB,
-    CUSTOM_RESOURCE_DEFINITION,
-    DAEMON_SET,
-    DEPLOYMENT,
-    ENDPOINT_SLICE,
-    ENDPOINTS,
-    EVENT,
-    EVENT_V1,
-    HORIZONTAL_POD_AUTOSCALER,
-    HORIZONTAL_POD_AUTOSCALER_V1,
-    INGRESS,
-    INGRESS_CLASS,
-    JOB,
-    LEASE,
-    LIMIT_RANGE,
-    MUTATING_WEBHOOK_CONFIGURATION,
-    NAMESPACE,
-    NETWORK_POLICY,
-    NODE,
-    NODE_METRICS,
-    PERSISTENT_VOLUME,
-    PERSISTENT_VOLUME_CLAIM,
-    POD,
-    POD_DISRUPTION_BUDGET,
-    POD_METRICS,
-    POD_TEMPLATE,
-    PRIORITY_CLASS,
-    REPLICA_SET,
-    REPLICATION_CONTROLLER,
-    RESOURCE_QUOTA,
-    ROLE,
-    ROLE_BINDING,
-    RUNTIME_CLASS,
-    SECRET,
-    SERVICE,
-    SERVICE_ACCOUNT,
-    STATEFUL_SET,
-    STORAGE_CLASS,
-    VALIDATING_WEBHOOK_CONFIGURATION,
-    Kind,
-    Object,
-)
+from ha.kube.kinds import Kind, Object
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,10 +81,20 @@ def _evaluate(column: Column, obj: Object, now_s: float) -> Cell:
 
 def row_conditions(kind: Kind, obj: Object) -> list[Object]:
     """Return the conditions of a row, which mark Pods that will not run again."""
-    phase = cells.status_of(obj).get("phase") if kind == POD else None
+    phase = cells.status_of(obj).get("phase") if kind == kinds.POD else None
     if phase not in cells.POD_PHASES_FINAL:
         return []
     return [{"type": "Completed", "status": "True", "reason": phase, "message": cells.POD_PHASES_FINAL[phase]}]
+
+
+def _spec_columns(**paths: str) -> tuple[Column, ...]:
+    """Return columns that show fields of the spec. Inactive kinds use them; upstream prints more columns."""
+
+    def cell(path: str, obj: Object, _now_s: float) -> Cell:
+        values = JsonPath(f".spec.{path}").find(obj)
+        return ",".join(value if isinstance(value, str) else str(value).lower() for value in values) or "<unset>"
+
+    return _NAME, *(Column(name, f"spec.{path}", partial(cell, path)) for name, path in paths.items()), _AGE
 
 
 _wide = partial(Column, priority=1)
@@ -167,12 +129,12 @@ _EVENT = (
 )
 
 COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
-    NAMESPACE: (
+    kinds.NAMESPACE: (
         _NAME,
         Column("Status", "Whether the namespace is active or terminating", cells.field("status.phase")),
         _AGE,
     ),
-    NODE: (
+    kinds.NODE: (
         _NAME,
         Column("Status", "Whether the node is ready and accepts new Pods", cells.node_status),
         Column("Roles", "Roles from the labels of the node", cells.node_roles),
@@ -188,7 +150,7 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
             cells.field("status.nodeInfo.containerRuntimeVersion", "<unknown>"),
         ),
     ),
-    POD: (
+    kinds.POD: (
         _NAME,
         Column("Ready", "How many of the containers are ready", cells.pod_ready),
         Column("Status", "Phase of the Pod, or why its containers do not run", cells.pod_status),
@@ -207,14 +169,14 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         ),
         _wide("Readiness Gates", "How many of the additional conditions are true", cells.readiness_gates),
     ),
-    CONFIG_MAP: (_NAME, Column("Data", "Number of entries", cells.count("data", "binaryData")), _AGE),
-    SECRET: (
+    kinds.CONFIG_MAP: (_NAME, Column("Data", "Number of entries", cells.count("data", "binaryData")), _AGE),
+    kinds.SECRET: (
         _NAME,
         Column("Type", "What the Secret is for", cells.field("type")),
         Column("Data", "Number of entries", cells.count("data")),
         _AGE,
     ),
-    SERVICE: (
+    kinds.SERVICE: (
         _NAME,
         Column("Type", "How the Service is reached", cells.field("spec.type")),
         Column("Cluster-IP", "Address inside the cluster", cells.field("spec.clusterIP", cells.NONE)),
@@ -223,16 +185,16 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         _AGE,
         _wide("Selector", "Labels of the Pods", lambda obj, _: cells.format_labels(obj["spec"].get("selector"))),
     ),
-    ENDPOINTS: (_NAME, Column("Endpoints", "Addresses and ports that are ready", cells.endpoints), _AGE),
-    EVENT: _EVENT,
-    EVENT_V1: tuple(replace(column, cell=policy_cells.convert_event(column.cell)) for column in _EVENT),
-    SERVICE_ACCOUNT: (
+    kinds.ENDPOINTS: (_NAME, Column("Endpoints", "Addresses and ports that are ready", cells.endpoints), _AGE),
+    kinds.EVENT: _EVENT,
+    kinds.EVENT_V1: tuple(replace(column, cell=policy_cells.convert_event(column.cell)) for column in _EVENT),
+    kinds.SERVICE_ACCOUNT: (
         _NAME,
         Column("Secrets", "Number of Secrets that its Pods may use", cells.count("secrets")),
         _AGE,
     ),
-    LEASE: (_NAME, Column("Holder", "Who holds the Lease", cells.field("spec.holderIdentity")), _AGE),
-    DEPLOYMENT: (
+    kinds.LEASE: (_NAME, Column("Holder", "Who holds the Lease", cells.field("spec.holderIdentity")), _AGE),
+    kinds.DEPLOYMENT: (
         _NAME,
         Column("Ready", "Ready and desired Pods", cells.ready_replicas),
         Column("Up-to-date", "Pods made from the current template", cells.field("status.updatedReplicas", 0)),
@@ -241,21 +203,21 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         *_TEMPLATE,
         _wide("Selector", "Labels of the Pods", cells.selector),
     ),
-    REPLICA_SET: (
+    kinds.REPLICA_SET: (
         _NAME,
         *_REPLICAS,
         _AGE,
         *_TEMPLATE,
         _wide("Selector", "Labels of the Pods", partial(cells.selector, default=cells.NONE)),
     ),
-    REPLICATION_CONTROLLER: (
+    kinds.REPLICATION_CONTROLLER: (
         _NAME,
         *_REPLICAS,
         _AGE,
         *_TEMPLATE,
         _wide("Selector", "Labels of the Pods", lambda obj, _: cells.format_labels(obj["spec"].get("selector"))),
     ),
-    DAEMON_SET: (
+    kinds.DAEMON_SET: (
         _NAME,
         Column("Desired", "Nodes that run a Pod", cells.field("status.desiredNumberScheduled", 0), type="integer"),
         Column("Current", "Nodes that have a Pod", cells.field("status.currentNumberScheduled", 0), type="integer"),
@@ -281,14 +243,14 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         *_TEMPLATE,
         _wide("Selector", "Labels of the Pods", cells.selector),
     ),
-    STATEFUL_SET: (_NAME, Column("Ready", "Ready and desired Pods", cells.ready_replicas), _AGE, *_TEMPLATE),
-    CONTROLLER_REVISION: (
+    kinds.STATEFUL_SET: (_NAME, Column("Ready", "Ready and desired Pods", cells.ready_replicas), _AGE, *_TEMPLATE),
+    kinds.CONTROLLER_REVISION: (
         _NAME,
         Column("Controller", "The workload whose template it is", cells.controller),
         Column("Revision", "Number of the version", cells.field("revision", 0), type="integer"),
         _AGE,
     ),
-    JOB: (
+    kinds.JOB: (
         _NAME,
         Column("Status", "Whether the Job runs, or how it ended", cells.job_status),
         Column("Completions", "Succeeded and desired Pods", cells.completions),
@@ -297,7 +259,7 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         *_TEMPLATE,
         _wide("Selector", "Labels of the Pods", cells.selector),
     ),
-    CRON_JOB: (
+    kinds.CRON_JOB: (
         _NAME,
         Column("Schedule", "When Jobs start, in cron format", cells.field("spec.schedule")),
         Column("Timezone", "Time zone of the schedule", cells.field("spec.timeZone", cells.NONE)),
@@ -309,7 +271,7 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         _wide("Images", "Images of the containers", cells.template_containers("image", cells.JOB_POD)),
         _wide("Selector", "Labels of the Pods", lambda obj, _: cells.job_selector(obj)),
     ),
-    POD_TEMPLATE: (
+    kinds.POD_TEMPLATE: (
         _NAME,
         Column("Containers", "Names of the containers", cells.template_containers("name", "template.spec")),
         Column("Images", "Images of the containers", cells.template_containers("image", "template.spec")),
@@ -319,7 +281,7 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
             lambda obj, _: cells.format_labels((obj["template"].get("metadata") or {}).get("labels")),
         ),
     ),
-    POD_DISRUPTION_BUDGET: (
+    kinds.POD_DISRUPTION_BUDGET: (
         _NAME,
         Column("Min Available", "Pods that must stay available", cells.number("spec.minAvailable")),
         Column("Max Unavailable", "Pods that may be unavailable", cells.number("spec.maxUnavailable")),
@@ -331,8 +293,8 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         ),
         _AGE,
     ),
-    CUSTOM_RESOURCE_DEFINITION: (_NAME, _CREATED),
-    PERSISTENT_VOLUME: (
+    kinds.CUSTOM_RESOURCE_DEFINITION: (_NAME, _CREATED),
+    kinds.PERSISTENT_VOLUME: (
         _NAME,
         Column("Capacity", "Size of the volume", lambda volume, _: volume["spec"]["capacity"]["storage"]),
         Column("Access Modes", "How nodes may mount it", lambda volume, _: policy_cells.format_modes(volume["spec"])),
@@ -347,7 +309,7 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         _AGE,
         _wide("VolumeMode", "File system or block device", cells.field("spec.volumeMode", "<unset>")),
     ),
-    PERSISTENT_VOLUME_CLAIM: (
+    kinds.PERSISTENT_VOLUME_CLAIM: (
         _NAME,
         Column("Status", "Whether the claim has a volume", policy_cells.phase),
         Column("Volume", "The volume of the claim", cells.field("spec.volumeName")),
@@ -364,7 +326,7 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         _AGE,
         _wide("VolumeMode", "File system or block device", cells.field("spec.volumeMode", "<unset>")),
     ),
-    STORAGE_CLASS: (
+    kinds.STORAGE_CLASS: (
         Column("Name", "Name of the object", policy_cells.class_name, format="name"),
         Column("Provisioner", "What creates the volumes", cells.field("provisioner")),
         Column("ReclaimPolicy", "What happens when a claim goes", cells.field("reclaimPolicy", "Delete")),
@@ -372,14 +334,14 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         Column("AllowVolumeExpansion", "Whether volumes can grow", cells.field("allowVolumeExpansion", False)),
         _AGE,
     ),
-    RESOURCE_QUOTA: (
+    kinds.RESOURCE_QUOTA: (
         _NAME,
         Column("Request", "Used and allowed amounts", policy_cells.quota_amounts(limits=False)),
         Column("Limit", "Used and allowed limits", policy_cells.quota_amounts(limits=True)),
         _AGE,
     ),
-    LIMIT_RANGE: (_NAME, _CREATED),
-    PRIORITY_CLASS: (
+    kinds.LIMIT_RANGE: (_NAME, _CREATED),
+    kinds.PRIORITY_CLASS: (
         _NAME,
         Column("Value", "Pods with a higher value come first", cells.field("value", 0), type="integer"),
         Column(
@@ -391,8 +353,12 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         _AGE,
         Column("PreemptionPolicy", "Whether its Pods replace others", cells.field("preemptionPolicy")),
     ),
-    RUNTIME_CLASS: (_NAME, Column("Handler", "Configuration of the container runtime", cells.field("handler")), _AGE),
-    INGRESS: (
+    kinds.RUNTIME_CLASS: (
+        _NAME,
+        Column("Handler", "Configuration of the container runtime", cells.field("handler")),
+        _AGE,
+    ),
+    kinds.INGRESS: (
         _NAME,
         Column("Class", "What should implement it", cells.field("spec.ingressClassName", cells.NONE)),
         Column("Hosts", "Host names of the rules", policy_cells.hosts),
@@ -400,15 +366,15 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         Column("Ports", "Ports of its load balancer", lambda i, _: "80, 443" if i["spec"].get("tls") else "80"),
         _AGE,
     ),
-    INGRESS_CLASS: (
+    kinds.INGRESS_CLASS: (
         _NAME,
         Column("Controller", "What implements the class", cells.field("spec.controller")),
         Column("Parameters", "Object with more configuration", policy_cells.class_parameters),
         _AGE,
     ),
-    NETWORK_POLICY: (_NAME, Column("Pod-Selector", "Pods to which it applies", policy_cells.pod_selector), _AGE),
+    kinds.NETWORK_POLICY: (_NAME, Column("Pod-Selector", "Pods to which it applies", policy_cells.pod_selector), _AGE),
     **dict.fromkeys(
-        (HORIZONTAL_POD_AUTOSCALER, HORIZONTAL_POD_AUTOSCALER_V1),
+        (kinds.HORIZONTAL_POD_AUTOSCALER, kinds.HORIZONTAL_POD_AUTOSCALER_V1),
         (
             _NAME,
             Column("Reference", "What it scales", policy_cells.reference("spec.scaleTargetRef")),
@@ -419,13 +385,13 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
             _AGE,
         ),
     ),
-    **dict.fromkeys((ROLE, CLUSTER_ROLE), (_NAME, _CREATED)),
+    **dict.fromkeys((kinds.ROLE, kinds.CLUSTER_ROLE), (_NAME, _CREATED)),
     **dict.fromkeys(
-        (MUTATING_WEBHOOK_CONFIGURATION, VALIDATING_WEBHOOK_CONFIGURATION),
+        (kinds.MUTATING_WEBHOOK_CONFIGURATION, kinds.VALIDATING_WEBHOOK_CONFIGURATION),
         (_NAME, Column("Webhooks", "Number of webhooks", cells.count("webhooks"), type="integer"), _AGE),
     ),
     **dict.fromkeys(
-        (ROLE_BINDING, CLUSTER_ROLE_BINDING),
+        (kinds.ROLE_BINDING, kinds.CLUSTER_ROLE_BINDING),
         (
             _NAME,
             Column("Role", "The role that the subjects get", policy_cells.reference("roleRef")),
@@ -435,7 +401,7 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
             _wide("ServiceAccounts", "ServiceAccounts with the role", policy_cells.subjects("ServiceAccount")),
         ),
     ),
-    CERTIFICATE_SIGNING_REQUEST: (
+    kinds.CERTIFICATE_SIGNING_REQUEST: (
         _NAME,
         _AGE,
         Column("SignerName", "Who should sign", cells.field("spec.signerName", cells.NONE)),
@@ -443,27 +409,27 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
         Column("RequestedDuration", "How long it should be valid", policy_cells.requested_duration),
         Column("Condition", "Whether it was approved and issued", policy_cells.request_condition),
     ),
-    ENDPOINT_SLICE: (
+    kinds.ENDPOINT_SLICE: (
         _NAME,
         Column("AddressType", "IPv4, IPv6 or FQDN", cells.field("addressType")),
         Column("Ports", "Ports of every endpoint", cells.slice_ports),
         Column("Endpoints", "Addresses of the endpoints", cells.slice_endpoints),
         _AGE,
     ),
-    COMPONENT_STATUS: (
+    kinds.COMPONENT_STATUS: (
         _NAME,
         Column("Status", "Whether the component is healthy", cells.component_health),
         Column("Message", "Why", lambda component, _: component["conditions"][0]["message"]),
         Column("Error", "Error of the health check", lambda component, _: component["conditions"][0].get("error", "")),
     ),
-    API_SERVICE: (
+    kinds.API_SERVICE: (
         _NAME,
         Column("Service", "The Service of an aggregated API server", lambda _service, _now_s: "Local"),
         Column("Available", "Whether requests succeed", lambda service, _: condition_status(service, "Available")),
         _AGE,
     ),
     **dict.fromkeys(
-        (NODE_METRICS, POD_METRICS),
+        (kinds.NODE_METRICS, kinds.POD_METRICS),
         (
             _NAME,
             Column("cpu", "Processors in use", policy_cells.usage("cpu", "n"), format="quantity"),
@@ -471,6 +437,25 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
             Column("Window", "Time in which it was measured", cells.field("window"), format="duration"),
         ),
     ),
+    kinds.CSI_DRIVER: _spec_columns(
+        AttachRequired="attachRequired",
+        PodInfoOnMount="podInfoOnMount",
+        StorageCapacity="storageCapacity",
+        TokenRequests="tokenRequests[*].audience",
+        RequiresRepublish="requiresRepublish",
+        Modes="volumeLifecycleModes[*]",
+    ),
+    kinds.CSI_NODE: _spec_columns(Drivers="drivers[*].name"),
+    kinds.CSI_STORAGE_CAPACITY: (_NAME, _CREATED),
+    kinds.VOLUME_ATTACHMENT: _spec_columns(Attacher="attacher", PV="source.persistentVolumeName", Node="nodeName"),
+    kinds.FLOW_SCHEMA: _spec_columns(
+        PriorityLevel="priorityLevelConfiguration.name",
+        MatchingPrecedence="matchingPrecedence",
+        DistinguisherMethod="distinguisherMethod.type",
+    ),
+    kinds.PRIORITY_LEVEL: _spec_columns(Type="type", NominalConcurrencyShares="limited.nominalConcurrencyShares"),
+    kinds.ADMISSION_POLICY: _spec_columns(ParamKind="paramKind.kind"),
+    kinds.ADMISSION_POLICY_BINDING: _spec_columns(PolicyName="policyName", ParamRef="paramRef.name"),
     SCALE: (
         Column("Name", "Name of the object", cells.field("metadata.name")),
         Column("Desired", "Desired Pods", cells.field("spec.replicas", 0), type="integer"),

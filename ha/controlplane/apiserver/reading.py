@@ -4,6 +4,7 @@
 * A list without a resourceVersion reads the store's revision (linearizably), waits until the cache reaches it, and
   reads the cache. So it sees every write acknowledged before the request, without a copy of all objects from the store.
   If the cache does not get there in time, for example because its watch is lost, the store itself is listed.
+  Concurrent lists share a read of the revision, provided that it began after they arrived.
 * ``resourceVersion=0`` reads the cache in its present state. This works while the store has no quorum.
 * Any other resourceVersion waits at most `wait_s` until the cache reaches it, and then fails with 504.
 * Later pages and exact revisions are read from the store at their revision. The first page of a consistent list comes
@@ -11,6 +12,8 @@
 """
 
 from __future__ import annotations
+
+from math import inf
 
 import msgspec
 import trio
@@ -31,6 +34,8 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import Kind, Object
 
 _CHUNK = 500
+_TURN_S = 0.1
+"""How long a read of the revision waits for the previous one, which may hang on a dead member."""
 _TOO_OLD = "The resourceVersion for the provided list is too old."
 _CONTINUE_TOO_OLD = (
     "The provided continue parameter is too old to display a consistent list result. You can start a new list "
@@ -64,6 +69,9 @@ class Reader:
         self._store = store
         self._cache = cache
         self._wait_s = wait_s
+        self._turn = trio.Lock()
+        self._reads = 0  # how many reads of the store's revision have begun
+        self._last_read = self._last_revision = 0  # the last one that succeeded: its number and its result
 
     async def get(self, strategy: Strategy, namespace: str | None, name: str, resource_version: str) -> Entry:
         """Raises ApiError."""
@@ -108,12 +116,26 @@ class Reader:
 
     async def catch_up(self) -> bool:
         """Wait until the cache reaches the current revision of the store. Return False if it does not in time."""
-        revision = await self._store.revision()
+        revision = await self._current_revision()
         if not self._cache.synced:
             return False
         with trio.move_on_after(self._wait_s):
             await self._cache.wait_revision(revision)
         return self._cache.revision >= revision
+
+    async def _current_revision(self) -> int:
+        """Return the store's revision, linearizably. Raises ApiError.
+
+        A controller-manager starts with two dozen lists. They share reads, or each would connect to the store.
+        """
+        earlier_reads = self._reads
+        with trio.move_on_after(_TURN_S) as waiting:
+            async with self._turn:
+                waiting.deadline = inf
+                if self._last_read <= earlier_reads:
+                    self._reads += 1
+                    self._last_read, self._last_revision = self._reads, await self._store.revision()
+        return self._last_revision if self._last_read > earlier_reads else await self._store.revision()
 
     async def _wait_revision(self, revision: int) -> None:
         """Raises ApiError: 429 before the first sync, 504 if the cache does not reach the revision in time."""

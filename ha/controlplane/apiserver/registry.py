@@ -38,8 +38,11 @@ from ha.controlplane.apiserver.validation import check_metadata, check_metadata_
 from ha.kube import errors
 from ha.kube.errors import ApiError, Cause
 from ha.kube.kinds import (
+    DEPLOYMENT,
+    LEASE,
     LIMIT_RANGE,
     NAMESPACE,
+    PASSIVE_OWNERSHIP,
     PERSISTENT_VOLUME_CLAIM,
     POD,
     PRIORITY_CLASS,
@@ -49,7 +52,7 @@ from ha.kube.kinds import (
     Kind,
     Object,
 )
-from ha.kube.meta import timestamp
+from ha.kube.meta import annotations_of, has_passive_ownership, object_key, timestamp
 from ha.world import Random
 
 Transform: TypeAlias = Callable[[Object], Object]
@@ -183,6 +186,17 @@ class Registry:
         uid = str(uuid.UUID(int=self.random.getrandbits(128), version=4))
         return {"uid": uid, "creationTimestamp": timestamp(self.wall_clock())}
 
+    def collector_writes(self, obj: Object) -> list[Write]:
+        """Return the write that makes the garbage collector watch the passive kinds, if an object needs that."""
+        namespace, name = PASSIVE_OWNERSHIP
+        if not has_passive_ownership(obj) or self._cache.caches[LEASE].get(f"{namespace}/{name}") is not None:
+            return []
+        lease = {"metadata": {"name": name, **self.new_metadata()}, "spec": {}}
+        if (obj["kind"], object_key(obj)) == (LEASE.kind, PASSIVE_OWNERSHIP):
+            return []  # a transaction may write a key only once
+        self.accept(self.strategies[LEASE], namespace, lease)
+        return [Write(LEASE.key(namespace, name), self.strategies[LEASE].codec.encode(lease))]
+
     async def _add_credentials(self, strategy: Strategy, obj: Object) -> None:
         if self._secure and strategy.kind is POD and not is_mirror(obj):
             key = SERVICE_ACCOUNT.key(obj["metadata"]["namespace"], account_of(obj))
@@ -246,7 +260,7 @@ class Registry:
             claims = strategy.claims(candidate)
             checks = [Check(key, 0), *(Check(c, 0) for c in claims)]
             writes = [Write(key, raw, await self._lease(strategy)), *(Write(c, key.encode()) for c in claims)]
-            commit = await self.store.commit(checks + quota_checks, writes + quota_writes)
+            commit = await self.store.commit(checks + quota_checks, writes + quota_writes + self.collector_writes(obj))
             if commit.succeeded:
                 return WriteResult(raw, commit.revision, meta["uid"], created=True)
             if key in commit.current:
@@ -357,7 +371,7 @@ class Registry:
         writes += [Write(c, None) for c in old_claims if c not in new_claims]
         checks += [Check(c, 0) for c in added]
         quota_checks, quota_writes = await quotas.charge(new, old)
-        return _Update(raw, uid, writes + quota_writes, checks + quota_checks)
+        return _Update(raw, uid, writes + quota_writes + self.collector_writes(new), checks + quota_checks)
 
     def _prepare_update(self, strategy: Strategy, new: Object, old: Object, part: Part) -> None:
         """Check preconditions, restore what the client may not change, set defaults and validate."""
@@ -372,7 +386,7 @@ class Registry:
             strategy.prepare_for_update(new, old)
             if strategy.allocate is not None:
                 strategy.allocate(new)
-        if strategy.generation and _desired_state(strategy, new) != _desired_state(strategy, old):
+        if strategy.generation and part != "status" and _desired_state(strategy, new) != _desired_state(strategy, old):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
         causes = check_metadata(new, strategy.name_rule) + check_metadata_update(new, old)
         causes += check_images(new) + check_mirror_update(new, old)
@@ -463,9 +477,13 @@ def _restore(new: Object, old: Object, fields: Iterable[str]) -> None:
 
 
 def _desired_state(strategy: Strategy, obj: Object) -> Object:
-    """Return the fields whose changes `metadata.generation` counts."""
+    """Return the fields whose changes `metadata.generation` counts.
+
+    These include the annotations of a Deployment, because its ReplicaSets inherit them.
+    """
     others = {"metadata", "status"} if strategy.has_status else {"metadata"}
-    return {k: v for k, v in obj.items() if k not in others}
+    state = {k: v for k, v in obj.items() if k not in others}
+    return {**state, "metadata": annotations_of(obj)} if strategy.kind is DEPLOYMENT else state
 
 
 def _is_removable(strategy: Strategy, new: Object, old: Object) -> bool:

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from urllib.parse import quote, urlencode
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from ha.controlplane.apiserver.access.rules import ANONYMOUS, User
+from ha.http import Request
 from ha.kube import errors
 from ha.kube.kinds import NAMESPACE, Kind
 
@@ -26,10 +31,21 @@ _ALLOWED: Mapping[tuple[bool, str], frozenset[str]] = {
     (True, "portforward"): frozenset({"GET", "POST"}),
     (True, "proxy"): frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"}),
 }
+_WATCH_PATH = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)/watch((?:/namespaces/[^/]+)?/[^/]+)(?:/([^/]+))?/?")
 
 
-@dataclass(frozen=True, slots=True)
-class Route:
+def rewrite_watch(request: Request) -> Request:
+    """Turn a request for a legacy path, such as ``/api/v1/watch/nodes/a``, into a watch of the collection."""
+    match = _WATCH_PATH.fullmatch(request.path)
+    if match is None or request.method != "GET":
+        return request
+    query = {**request.query, "watch": "true"}
+    if match[3]:
+        query["fieldSelector"] = ",".join(filter(None, [query.get("fieldSelector"), f"metadata.name={match[3]}"]))
+    return replace(request, target=f"{quote(match[1] + match[2])}?{urlencode(query)}")
+
+
+class Route(Struct, frozen=True):
     """A collection, an object or a subresource. A collection has no name. Namespace None: all namespaces."""
 
     kind: Kind

@@ -56,7 +56,17 @@ class ServedKinds:
             self._publish([*KINDS, *declared])
 
     def _publish(self, kinds: Sequence[Kind]) -> None:
-        routed = [*kinds, NODE_METRICS, POD_METRICS]
-        self.router = Router(routed)
-        self.discovery = Discovery(routed, self._address)
-        self.openapi = OpenApi(kinds)
+        self._kinds, self._routed = kinds, [*kinds, NODE_METRICS, POD_METRICS]
+        self.router = Router(self._routed)
+        self._discovery: Discovery | None = None  # built on demand: no component reads these documents
+        self._openapi: OpenApi | None = None
+
+    @property
+    def discovery(self) -> Discovery:
+        self._discovery = self._discovery or Discovery(self._routed, self._address)
+        return self._discovery
+
+    @property
+    def openapi(self) -> OpenApi:
+        self._openapi = self._openapi or OpenApi(self._kinds)
+        return self._openapi

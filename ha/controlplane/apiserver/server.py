@@ -32,7 +32,7 @@ from ha.controlplane.apiserver.negotiation import (
     negotiate,
 )
 from ha.controlplane.apiserver.node_proxy import PATHS
-from ha.controlplane.apiserver.routing import Route
+from ha.controlplane.apiserver.routing import Route, rewrite_watch
 from ha.controlplane.apiserver.served import ServedKinds
 from ha.controlplane.apiserver.store import Store
 from ha.controlplane.apiserver.watching import Watches
@@ -130,8 +130,10 @@ class Server:
     async def handle(self, request: Request) -> Response | StreamingResponse | Tunnel:
         """Respond to a request. Every exception becomes a response."""
         started_s = trio.current_time()
-        labels = _labels(request, None, request.method)
+        route, verb = None, request.method
         try:
+            if "/watch/" in request.target:
+                request = rewrite_watch(request)
             path = request.path
             if path.startswith(("/readyz", "/livez", "/healthz")):
                 return self._health.respond(path, request.query)
@@ -141,14 +143,13 @@ class Server:
                 await self._access.require(user, Attributes(request.method.lower(), path=path))
                 return self._measure().response() if path == "/metrics" else self._handle_document(request, path)
             verb = _verb(request, route)
-            labels = _labels(request, route, verb)
             response = await self._handle_in_time(request, route, verb)
         except ApiError as error:
             response = error_response(request, error)
         except Exception as error:  # noqa: BLE001  (the boundary: one broken request must not end the server)
             self._host.log("request handler failed", target=request.target, error=traceback.format_exc())
             response = error_response(request, errors.internal_error(repr(error)))
-        self._requests.observe(labels, response.status, trio.current_time() - started_s)
+        self._requests.observe(_labels(request, route, verb), response.status, trio.current_time() - started_s)
         return response
 
     async def _resolve(self, path: str, user: User) -> Route | None:

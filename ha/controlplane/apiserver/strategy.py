@@ -49,6 +49,8 @@ class Strategy:
     """Validate an update of the status like any other."""
     warn: Callable[[Object], list[str]] | None = None
     """Return warnings about an object for the client that writes it."""
+    deprecation: str = ""
+    """A warning for clients that read or write this version of the kind."""
 
     fields: Callable[[Object], Fields] = lambda _obj: {}
     """Return the selectable fields other than ``metadata.name`` and ``metadata.namespace``."""

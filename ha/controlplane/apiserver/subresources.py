@@ -114,22 +114,22 @@ def _get(obj: Object, path: str) -> Any:  # noqa: ANN401  (any JSON value)
 
 def update_scale(name: str, transform_scale: Transform, paths: ScalePaths) -> Transform:
     """Return the update of a workload for an update of its ``Scale``."""
+    return lambda obj: set_replicas(obj, name, transform_scale(scale_of(obj, paths)), paths)
 
-    def transform(obj: Object) -> Object:
-        scale = transform_scale(scale_of(obj, paths))
-        replicas = (scale.get("spec") or {}).get("replicas", 0)
-        if replicas < 0:
-            cause = Cause.invalid("spec.replicas", replicas, "must be greater than or equal to 0")
-            raise errors.invalid(SCALE, name, [cause])
-        *parents, field = paths.desired.lstrip(".").split(".")
-        holder = obj
-        for parent in parents:
-            holder = holder.setdefault(parent, {})
-        holder[field] = replicas
-        _copy_preconditions(scale.get("metadata") or {}, obj)
-        return obj
 
-    return transform
+def set_replicas(obj: Object, name: str, scale: Object, paths: ScalePaths) -> Object:
+    """Copy the replicas and the preconditions of a ``Scale`` into a workload."""
+    replicas = (scale.get("spec") or {}).get("replicas", 0)
+    if replicas < 0:
+        cause = Cause.invalid("spec.replicas", replicas, "must be greater than or equal to 0")
+        raise errors.invalid(SCALE, name, [cause])
+    *parents, field = paths.desired.lstrip(".").split(".")
+    holder = obj
+    for parent in parents:
+        holder = holder.setdefault(parent, {})
+    holder[field] = replicas
+    _copy_preconditions(scale.get("metadata") or {}, obj)
+    return obj
 
 
 def _copy_preconditions(meta: Object, obj: Object) -> None:

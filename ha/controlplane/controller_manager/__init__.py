@@ -13,6 +13,7 @@ from ha.controlplane.controller_manager.daemon_set import DaemonSetController
 from ha.controlplane.controller_manager.deployment import DeploymentController
 from ha.controlplane.controller_manager.disruption import DisruptionController
 from ha.controlplane.controller_manager.endpoints import EndpointsController, EndpointSliceController
+from ha.controlplane.controller_manager.ephemeral_volume import EphemeralVolumeController
 from ha.controlplane.controller_manager.garbage_collector import DATA_KINDS, GarbageCollector
 from ha.controlplane.controller_manager.job import JobController
 from ha.controlplane.controller_manager.namespace import NamespaceController
@@ -24,6 +25,7 @@ from ha.controlplane.controller_manager.replica_set import ReplicaSetController,
 from ha.controlplane.controller_manager.resource_quota import ResourceQuotaController
 from ha.controlplane.controller_manager.stateful_set import StatefulSetController
 from ha.controlplane.controller_manager.taint_eviction import TaintEvictionController
+from ha.controlplane.controller_manager.token_secrets import TokenSecretController
 from ha.controlplane.controller_manager.unattended import UnattendedController
 from ha.controlplane.controller_manager.volume_protection import VolumeProtectionController
 from ha.controlplane.manager import Context, Controller, Manager
@@ -64,6 +66,7 @@ def make_manager(client: KubeClient, events: EventRecorder, config: Config, *, h
         "disruption": DisruptionController(context),
         "endpoints": EndpointsController(context),
         "endpointslice": EndpointSliceController(context),
+        "ephemeral-volume": EphemeralVolumeController(context),
         "garbage-collector": GarbageCollector(context),
         "job": JobController(context, backoff_s=config.job_backoff_s),
         "namespace": NamespaceController(context),
@@ -79,6 +82,7 @@ def make_manager(client: KubeClient, events: EventRecorder, config: Config, *, h
         "replicaset": ReplicaSetController(context),
         "replicationcontroller": ReplicationControllerController(context),
         "resourcequota": ResourceQuotaController(context),
+        "serviceaccount-token": TokenSecretController(context, root_ca=config.root_ca),
         "statefulset": StatefulSetController(context),
         "taint-eviction": TaintEvictionController(context, default_toleration_s=config.pod_eviction_toleration_s),
         "unattended": UnattendedController(context),

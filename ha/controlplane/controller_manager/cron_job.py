@@ -76,6 +76,9 @@ class CronJobController(Controller):
                 started = await self._start(cron_job, due_s)
         await self._update_status(cron_job, jobs, active, started, due_s)
         next_s = None if spec.get("suspend") else schedule.next(now_s)
+        if next_s is None and not spec.get("suspend"):
+            message = f"invalid schedule: {spec['schedule']}: no date matches"
+            self._events.record(CRON_JOB, cron_job, "InvalidSchedule", message, type="Warning")
         return None if next_s is None else max(0.0, next_s - now_s) + 0.1
 
     async def _start(self, cron_job: Object, due_s: float) -> Object:

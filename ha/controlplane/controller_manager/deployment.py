@@ -155,13 +155,16 @@ class DeploymentController(Controller):
         if not (inherited := _inherited_annotations(deployment)).items() <= annotations_of(new).items():
             new = await self._annotate(REPLICA_SET, new, inherited)
         if annotations_of(deployment).get(_REVISION) != str(_revision(new)):
-            await self._annotate(DEPLOYMENT, deployment, {_REVISION: str(_revision(new))})
+            # A write to the status does not increment the generation.
+            await self._annotate(DEPLOYMENT, deployment, {_REVISION: str(_revision(new))}, "status")
         return new
 
-    async def _annotate(self, kind: Kind, obj: Object, annotations: dict[str, str]) -> Object:
+    async def _annotate(
+        self, kind: Kind, obj: Object, annotations: dict[str, str], subresource: str | None = None
+    ) -> Object:
         meta = obj["metadata"]
         return await self._client.patch(
-            kind, meta["name"], meta["namespace"], {"metadata": {"annotations": annotations}}
+            kind, meta["name"], meta["namespace"], {"metadata": {"annotations": annotations}}, subresource=subresource
         )
 
     async def _roll(self, deployment: Object, new: Object, old: list[Object]) -> None:

@@ -81,7 +81,7 @@ class EndpointsController(Controller):
             if shown is not None and _LEADER not in annotations_of(shown):
                 await self._delete(ENDPOINTS, shown)
             return
-        if not service["spec"].get("selector") or is_deleting(service):
+        if not service["spec"].get("selector") or _is_alias(service) or is_deleting(service):
             return
         labels, subsets = labels_of(service), _subsets(_endpoints_of(service, self._informers[POD].list()))
         if service["spec"].get("clusterIP") == "None":
@@ -113,7 +113,7 @@ class EndpointSliceController(Controller):
     async def reconcile(self, key: Key) -> None:
         namespace, name = key
         service = self._informers[SERVICE].get(namespace, name)
-        if service is None:
+        if service is None or _is_alias(service):
             wanted = {}
         elif is_deleting(service):
             return
@@ -145,6 +145,11 @@ def _selects(service: Object, pod: Object) -> bool:
     selector: dict[str, str] = service["spec"].get("selector") or {}
     same_namespace = service["metadata"]["namespace"] == pod["metadata"]["namespace"]
     return bool(selector) and same_namespace and selector.items() <= labels_of(pod).items()
+
+
+def _is_alias(service: Object) -> bool:
+    """Report whether a Service is only a DNS name. It has no endpoints, even with a selector."""
+    return bool(service["spec"].get("type") == "ExternalName")
 
 
 def _services_selecting(pods: Sequence[Object], services: Iterable[Object]) -> list[Key]:

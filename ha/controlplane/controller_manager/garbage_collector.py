@@ -13,6 +13,9 @@ The collector watches all kinds but Events, which the API server deletes without
 other data thousands of times per second. Of these kinds it watches only objects that have owners or wait for their
 dependents. So it does not notice when an owner of such a kind is deleted, and checks again after `_RECHECK_S`. Upstream
 watches the metadata of all objects (pkg/controller/garbagecollector).
+
+It watches `PASSIVE_KINDS` only once the Lease `PASSIVE_OWNERSHIP` exists. The API server creates that Lease in the
+same transaction as the first object that needs these watches. Most clusters never need them.
 """
 
 from __future__ import annotations
@@ -24,65 +27,32 @@ from ha.kube.custom_kinds import custom_kinds
 from ha.kube.errors import ApiError
 from ha.kube.kinds import (
     CONFIG_MAP,
-    CONTROLLER_REVISION,
-    CRON_JOB,
     CUSTOM_RESOURCE_DEFINITION,
-    DAEMON_SET,
-    DEPLOYMENT,
-    ENDPOINT_SLICE,
-    ENDPOINTS,
-    JOB,
+    EVENT,
+    EVENT_V1,
+    HORIZONTAL_POD_AUTOSCALER_V1,
     KINDS,
-    LEASE,
-    NAMESPACE,
-    NODE,
-    PERSISTENT_VOLUME,
-    PERSISTENT_VOLUME_CLAIM,
-    POD,
-    POD_DISRUPTION_BUDGET,
-    POD_TEMPLATE,
-    REPLICA_SET,
-    REPLICATION_CONTROLLER,
+    PASSIVE_KINDS,
     SECRET,
-    SERVICE,
     SERVICE_ACCOUNT,
-    STATEFUL_SET,
     Kind,
     Object,
 )
-from ha.kube.meta import FOREGROUND, ORPHAN, is_deleting, object_key, uid_of
+from ha.kube.meta import FOREGROUND, ORPHAN, is_deleting, object_key, propagation_of, uid_of
 
 DATA_KINDS = (CONFIG_MAP, SECRET, SERVICE_ACCOUNT)
-_DATA_KIND_NAMES = frozenset(kind.kind for kind in DATA_KINDS)
+_PARTLY_WATCHED = frozenset(kind.kind for kind in (*DATA_KINDS, *PASSIVE_KINDS))
+"""An owner of these kinds may be deleted before an informer has seen it."""
 _RECHECK_S = 10.0
+_SYNC_S = 0.2
 _BY_TYPE = {(k.api_version, k.kind): k for k in KINDS}
 
 
 class GarbageCollector(Controller):
     """A key is (resource, namespace, name)."""
 
-    kinds = (
-        POD,
-        REPLICA_SET,
-        DEPLOYMENT,
-        REPLICATION_CONTROLLER,
-        DAEMON_SET,
-        STATEFUL_SET,
-        CONTROLLER_REVISION,
-        JOB,
-        CRON_JOB,
-        POD_DISRUPTION_BUDGET,
-        POD_TEMPLATE,
-        SERVICE,
-        ENDPOINTS,
-        ENDPOINT_SLICE,
-        NODE,
-        LEASE,
-        NAMESPACE,
-        PERSISTENT_VOLUME,
-        PERSISTENT_VOLUME_CLAIM,
-        CUSTOM_RESOURCE_DEFINITION,
-        *DATA_KINDS,
+    kinds = tuple(
+        k for k in KINDS if k.storable and k not in (*PASSIVE_KINDS, EVENT, EVENT_V1, HORIZONTAL_POD_AUTOSCALER_V1)
     )
     watches_custom_resources = True
     workers = 5
@@ -118,10 +88,12 @@ class GarbageCollector(Controller):
             return None
         kind = self._kinds[key[0]]
         if _waits(obj):
+            if not all(informer.synced.is_set() for informer in self._informers.values()):
+                return _SYNC_S  # an informer that has just started may find more dependents
             await self._release(kind, obj)
         elif _owners(obj) and not is_deleting(obj):
             await self._collect(kind, obj)
-            if any(o["uid"] not in self._key_by_uid and o["kind"] in _DATA_KIND_NAMES for o in _owners(obj)):
+            if any(o["uid"] not in self._key_by_uid and o["kind"] in _PARTLY_WATCHED for o in _owners(obj)):
                 return _RECHECK_S
         return None
 
@@ -155,7 +127,9 @@ class GarbageCollector(Controller):
             return
         self._host.log("deleting object without owner", kind=kind.kind, name=meta["name"])
         holds_owner = bool(waiting) and bool(self._dependents.get(uid_of(obj)))
-        await self._delete(kind, obj, propagation_policy="Foreground" if holds_owner else None)
+        await self._delete(
+            kind, obj, propagation_policy="Foreground" if holds_owner else propagation_of(obj) or "Background"
+        )
 
     async def _exists(self, owner: Object, namespace: str | None) -> bool:
         if owner["uid"] in self._key_by_uid:

@@ -8,6 +8,9 @@ reads both from the API server, and Pods are read from there whenever one of the
 A Job ends in two steps as well. First a condition says that it will fail (``FailureTarget``) or succeed
 (``SuccessCriteriaMet``). When all its Pods have stopped, it gets the condition ``Failed`` or ``Complete``.
 
+With ``backoffLimitPerIndex``, each Pod records the earlier failures of its index. So a failed Pod keeps its finalizer
+until its successor exists.
+
 Upstream: pkg/controller/job, pkg/controller/ttlafterfinished.
 """
 
@@ -15,8 +18,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from math import inf
 
-from ha.controlplane.controller_manager.job_indexes import format_indexes, index_of, indexed_pod, parse_indexes
+from ha.controlplane.controller_manager.job_indexes import (
+    earlier_failures,
+    format_indexes,
+    index_of,
+    indexed_pod,
+    met_success_rule,
+    parse_indexes,
+)
 from ha.controlplane.controller_manager.pod_failure_policy import match_failure
 from ha.controlplane.controller_manager.pod_owner import BURST, PodOwnerController, is_active, names_of
 from ha.controlplane.manager import Context, Key
@@ -52,6 +63,8 @@ class Tally:
     uncounted: dict[str, list[str]]
     completed: frozenset[int]
     """The completed indexes of an indexed Job."""
+    abandoned: frozenset[int]
+    """The indexes that have failed and will not be retried."""
 
     def total(self, outcome: str) -> int:
         return self.counted[outcome] + len(self.uncounted[outcome])
@@ -121,8 +134,13 @@ class JobController(PodOwnerController):
         written = await self._write_status(job, status)
         self._revisions[uid_of(job)] = resource_version(written)
         listed = {uid for uids in tally.uncounted.values() for uid in uids}
+        kept = set() if ending or is_deleting(job) else _awaiting_successor(job["spec"], pods, tally)
         for pod in pods:
-            if _is_tracked(pod) and (uid_of(pod) in listed or _is_ignored(pod, job["spec"])):
+            if (
+                _is_tracked(pod)
+                and uid_of(pod) not in kept
+                and (uid_of(pod) in listed or _is_ignored(pod, job["spec"]))
+            ):
                 await self._untrack(pod)
         if is_finished(written) or is_deleting(job):
             return None
@@ -153,6 +171,7 @@ class JobController(PodOwnerController):
             **{outcome: count or None for outcome, count in tally.counted.items()},
             "uncountedTerminatedPods": {outcome: uids for outcome, uids in tally.uncounted.items() if uids},
             "completedIndexes": format_indexes(tally.completed) or None,
+            "failedIndexes": format_indexes(tally.abandoned) or None,
             "startTime": None if suspended else shown.get("startTime") or now,
         }
         if ending is not None:
@@ -193,17 +212,25 @@ class JobController(PodOwnerController):
             missing -= sum(map(_is_terminating, pods))
         if missing <= 0:
             return None
-        if (wait_s := _backoff_left_s(pods, self._backoff_s, self._host.wall_clock())) > 0:
+        now_s, last = self._host.wall_clock(), _last_attempts(spec, pods)
+        if "backoffLimitPerIndex" not in spec and (wait_s := _backoff_left_s(pods, self._backoff_s, now_s)) > 0:
             return wait_s
+        waits_s = {
+            index: left_s
+            for index, pod in last.items()
+            if not is_active(pod)
+            and (left_s := _ended_s(pod) + _delay_s(self._backoff_s, earlier_failures(pod)) - now_s) > 0
+        }
         created = [self._new_pod(job, spec["template"]) for _ in range(min(missing, BURST))]
         if spec.get("completionMode") == "Indexed":
-            taken = tally.completed | {index_of(p) for p in active}
+            taken = tally.completed | tally.abandoned | {index_of(p) for p in active} | waits_s.keys()
             free = [i for i in range(spec["completions"]) if i not in taken]
-            created = [indexed_pod(job, pod, index) for pod, index in zip(created, free, strict=False)]
+            failures = {index: _failures(pod, spec) for index, pod in last.items()}
+            created = [indexed_pod(job, pod, i, failures.get(i, 0)) for pod, i in zip(created, free, strict=False)]
         for pod in created:
             pod["metadata"]["finalizers"] = [*(pod["metadata"].get("finalizers") or []), FINALIZER]
         await self._create_pods(job, created)
-        return None
+        return min(waits_s.values(), default=None)
 
     async def _drop_pods(self, job: Object, pods: Iterable[Object]) -> None:
         """Delete Pods that shall not count as failed."""
@@ -258,7 +285,35 @@ def tally_pods(job: Object, pods: Iterable[Object]) -> Tally:
                 continue
             completed.add(index_of(pod))
         uncounted[outcome].append(uid)
-    return Tally(counted, uncounted, frozenset(completed))
+    abandoned = parse_indexes(status.get("failedIndexes") or "", completions)
+    abandoned.update(index_of(pod) for pod in tracked.values() if _fails_index(pod, job["spec"]))
+    return Tally(counted, uncounted, frozenset(completed), frozenset(abandoned - completed))
+
+
+def _failures(pod: Object, spec: Object) -> int:
+    """Return how often the index of a Pod has failed, up to and including this Pod."""
+    return earlier_failures(pod) + (_outcome(pod, spec) == "failed")
+
+
+def _fails_index(pod: Object, spec: Object) -> bool:
+    if "backoffLimitPerIndex" not in spec or not 0 <= index_of(pod) < spec["completions"]:
+        return False
+    match = match_failure(spec, pod)
+    return bool(_failures(pod, spec) > spec["backoffLimitPerIndex"] or (match and match.action == "FailIndex"))
+
+
+def _last_attempts(spec: Object, pods: Iterable[Object]) -> dict[int, Object]:
+    """Return the newest Pod of each index, if the Job counts failures by index."""
+    tracked = filter(_is_tracked, pods) if "backoffLimitPerIndex" in spec else ()
+    return {
+        index_of(pod): pod
+        for pod in sorted(tracked, key=lambda pod: (earlier_failures(pod), is_active(pod), _failures(pod, spec)))
+    }
+
+
+def _awaiting_successor(spec: Object, pods: Iterable[Object], tally: Tally) -> set[str]:
+    ended = tally.completed | tally.abandoned
+    return {uid_of(pod) for index, pod in _last_attempts(spec, pods).items() if index not in ended}
 
 
 def _outcome(pod: Object, spec: Object) -> str | None:
@@ -297,11 +352,24 @@ def _ending(job: Object, tally: Tally, pods: Iterable[Object], active: list[Obje
         return _failure("BackoffLimitExceeded", "Job has reached the specified backoff limit")
     if (left_s := _deadline_in_s(job, now_s)) is not None and left_s <= 0:
         return _failure("DeadlineExceeded", "Job was active longer than specified deadline")
+    return _ending_by_count(spec, tally, active)
+
+
+def _ending_by_count(spec: Object, tally: Tally, active: list[Object]) -> Object | None:
+    if len(tally.abandoned) > spec.get("maxFailedIndexes", inf):
+        return _failure("MaxFailedIndexesExceeded", "Job has exceeded the specified maximal number of failed indexes")
+    if tally.abandoned and len(tally.abandoned | tally.completed) >= spec["completions"]:
+        return _failure("FailedIndexes", "Job has failed indexes")
+    if (rule := met_success_rule(spec, tally.completed)) is not None:
+        return _success("SuccessPolicy", f"Matched rules at index {rule}")
     wanted, succeeded = spec.get("completions"), tally.total("succeeded")
     if succeeded >= wanted if wanted is not None else succeeded > 0 and not active:
-        text = "Reached expected number of succeeded pods"
-        return {"type": "SuccessCriteriaMet", "status": "True", "reason": "CompletionsReached", "message": text}
+        return _success("CompletionsReached", "Reached expected number of succeeded pods")
     return None
+
+
+def _success(reason: str, message: str) -> Object:
+    return {"type": "SuccessCriteriaMet", "status": "True", "reason": reason, "message": message}
 
 
 def _failure(reason: str, message: str) -> Object:
@@ -338,7 +406,11 @@ def _backoff_left_s(pods: list[Object], base_s: float, now_s: float) -> float:
     failures = [end_s for end_s in ends["Failed"] if end_s > last_success_s]
     if not failures:
         return 0.0
-    return max(failures) + min(base_s * 2.0 ** min(len(failures) - 1, 32), _BACKOFF_MAX_S) - now_s
+    return max(failures) + _delay_s(base_s, len(failures) - 1) - now_s
+
+
+def _delay_s(base_s: float, doublings: int) -> float:
+    return min(base_s * 2.0 ** min(doublings, 32), _BACKOFF_MAX_S)
 
 
 def _ended_s(pod: Object) -> float:

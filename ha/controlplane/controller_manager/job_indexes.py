@@ -13,10 +13,11 @@ from ha.kube.meta import annotations_of
 
 INDEX = "batch.kubernetes.io/job-completion-index"
 """An annotation and a label of the Pods."""
+_FAILURES = "batch.kubernetes.io/job-index-failure-count"
 _RANGE = re.compile(r"(\d{1,9})(?:-(\d{1,9}))?")
 
 
-def indexed_pod(job: Object, pod: Object, index: int) -> Object:
+def indexed_pod(job: Object, pod: Object, index: int, failures: int) -> Object:
     """Return the Pod for an index. Its containers find the index in the variable JOB_COMPLETION_INDEX."""
     name, meta, spec = job["metadata"]["name"], pod["metadata"], pod["spec"]
     source = {"valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{INDEX}']"}}}
@@ -33,12 +34,32 @@ def indexed_pod(job: Object, pod: Object, index: int) -> Object:
         "labels": {**(meta.get("labels") or {}), INDEX: str(index)},
         "annotations": {**(meta.get("annotations") or {}), INDEX: str(index)},
     }
+    if "backoffLimitPerIndex" in job["spec"]:
+        named["annotations"][_FAILURES] = str(failures)
     return {**pod, "metadata": named, "spec": {**spec, **containers, "hostname": f"{name}-{index}"}}
 
 
 def index_of(pod: Object) -> int:
     """Return the index of a Pod, or -1."""
-    text = annotations_of(pod).get(INDEX, "")
+    return _number(pod, INDEX)
+
+
+def earlier_failures(pod: Object) -> int:
+    """Return how often the index of a Pod had failed when the Pod was created."""
+    return max(0, _number(pod, _FAILURES))
+
+
+def met_success_rule(spec: Object, completed: frozenset[int]) -> int | None:
+    """Return the number of the first rule of ``successPolicy`` that the completed indexes meet."""
+    for i, rule in enumerate(spec.get("successPolicy", {}).get("rules") or ()):
+        wanted = parse_indexes(rule.get("succeededIndexes", f"0-{spec['completions']}"), spec["completions"])
+        if wanted and len(wanted & completed) >= (rule.get("succeededCount") or len(wanted)):
+            return i
+    return None
+
+
+def _number(pod: Object, annotation: str) -> int:
+    text = annotations_of(pod).get(annotation, "")
     return int(text) if text.isdecimal() and len(text) < 10 else -1
 
 

@@ -13,7 +13,7 @@ from ha.kube.meta import object_key
 
 
 class Match(NamedTuple):
-    """The first rule that applies to a failed Pod: ``FailJob``, ``Ignore`` or ``Count``."""
+    """The first rule that applies to a failed Pod: ``FailJob``, ``FailIndex``, ``Ignore`` or ``Count``."""
 
     action: str
     message: str

@@ -109,6 +109,8 @@ class PodOwnerController(Controller):
             return [object_key(obj)]
         if kind is not POD:
             return self.other_keys(kind, old, new)
+        if not self._may_own(old) and not self._may_own(new):
+            return ()
         self._index(old, new)
         return [key for pod in (old, new) if pod is not None for key in self._owners_of(pod)]
 
@@ -137,13 +139,17 @@ class PodOwnerController(Controller):
         Compare `pods` with the expectations before the first await: the informer may end an expectation at any time.
         """
 
+    def _may_own(self, pod: Object | None) -> bool:
+        """Whether a Pod has no controller, or one of this kind."""
+        return pod is not None and (controller_of(pod) or {}).get("kind") in (None, self.owner_kind.kind)
+
     def _index(self, old: Object | None, new: Object | None) -> None:
         """Record a change of a Pod and end the expectations that it fulfils."""
         if old is not None and (pods := self._pods.get(_owner_id(old))) is not None:
             pods.pop(object_key(old), None)
             if not pods:
                 del self._pods[_owner_id(old)]
-        if new is not None and (controller_of(new) or {}).get("kind") in (None, self.owner_kind.kind):
+        if new is not None and self._may_own(new):
             self._pods.setdefault(_owner_id(new), {})[object_key(new)] = new
         pod = new if new is not None else old
         controller = controller_of(pod) if pod is not None else None
@@ -166,7 +172,8 @@ class PodOwnerController(Controller):
         ]
 
     def _pods_of(self, owner: Object) -> list[Object]:
-        return [pod for _, pod in sorted(self._pods.get(uid_of(owner), {}).items())]
+        pods = self._pods.get(uid_of(owner), {})
+        return [pods[key] for key in sorted(pods)]
 
     async def _claim_pods(self, owner: Object) -> None:
         """Adopt and release Pods. The informer then shows them, which enqueues the owner again."""

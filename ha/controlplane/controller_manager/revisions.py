@@ -20,7 +20,6 @@ from ha.kube.meta import annotations_of, controller_of, is_controlled_by, owner_
 HASH = "controller-revision-hash"
 """The label of Pods with their revision."""
 _HASH_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 def template_hash(*values: Any) -> str:  # noqa: ANN401  (any JSON value)
@@ -72,7 +71,7 @@ class RevisionedController(PodOwnerController):
                 "name": f"{meta['name']}-{digest}",
                 "namespace": meta["namespace"],
                 "labels": {**(template_meta.get("labels") or {}), HASH: digest},
-                "annotations": {k: v for k, v in annotations_of(owner).items() if k != _LAST_APPLIED},
+                "annotations": annotations_of(owner),
                 "ownerReferences": [owner_reference(owner, self.owner_kind)],
             },
             "data": data,

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from ha.controlplane.manager import Controller, Key
+from ha.kube.conditions import with_condition
 from ha.kube.kinds import (
     HORIZONTAL_POD_AUTOSCALER,
     INGRESS,
@@ -39,4 +40,9 @@ class UnattendedController(Controller):
         kind = next(kind for kind in _MISSING if kind.plural == plural)
         if obj := self._informers[kind].get(namespace, name):
             self._events.record(kind, obj, "NotSupported", _MISSING[kind], type="Warning")
+            if kind == HORIZONTAL_POD_AUTOSCALER:  # the others have no conditions
+                inactive = {"type": "ScalingActive", "status": "False", "reason": "NotSupported"}
+                conditions = with_condition(None, {**inactive, "message": _MISSING[kind]}, self._now())
+                status = {"conditions": conditions, "desiredReplicas": 0}
+                await self._client.patch(kind, name, namespace, {"status": status}, subresource="status")
         return None

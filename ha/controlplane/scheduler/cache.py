@@ -25,6 +25,7 @@ from ha.kube.node_affinity import REQUIRED, affinity_terms
 from ha.kube.quantity import parse_quantity
 from ha.kube.taints import NOT_READY, UNREACHABLE, UNSCHEDULABLE
 
+_ANY_IP = "0.0.0.0"  # noqa: S104  (only compared)
 _DEFAULT_CPU_M = 100
 _DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024
 """The requests that scoring assumes for a container without requests. Upstream: GetNonzeroRequests."""
@@ -53,6 +54,8 @@ class PodInfo:
     labels: Mapping[str, str]
     extended: Counter[str]
     """Requests for resources such as ``nvidia.com/gpu``."""
+    host_ports: tuple[tuple[str, int, str], ...]
+    """Protocol, number and IP address. An empty address means all addresses of the node."""
     requests: Resources
     """Decide whether the Pod fits."""
     nonzero_requests: Resources
@@ -81,6 +84,7 @@ class PodInfo:
             owner=(controller_of(pod) or {}).get("uid", ""),
             labels=labels_of(pod),
             extended=extended,
+            host_ports=_host_ports(spec),
             requests=requests,
             nonzero_requests=nonzero_requests,
             tolerations=tuple(spec.get("tolerations") or ()),
@@ -252,6 +256,19 @@ def is_terminal(pod: Object) -> bool:
 def _quantity(resources: Object, name: str) -> Fraction:
     """Return an amount, or 0 if it is missing."""
     return parse_quantity(resources.get(name, 0))
+
+
+def _host_ports(spec: Object) -> tuple[tuple[str, int, str], ...]:
+    return tuple(
+        (
+            port.get("protocol", "TCP"),
+            port["hostPort"],
+            "" if port.get("hostIP", _ANY_IP) == _ANY_IP else port["hostIP"],
+        )
+        for container in spec.get("containers") or ()
+        for port in container.get("ports") or ()
+        if port.get("hostPort")
+    )
 
 
 def _extended(resources: Object) -> Counter[str]:

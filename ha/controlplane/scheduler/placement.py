@@ -69,6 +69,15 @@ def _extended_resources(pod: PodInfo, node: NodeInfo) -> str | None:
     return None
 
 
+def _has_port_conflict(pod: PodInfo, node: NodeInfo) -> bool:
+    return any(
+        port == used_port and (ip == used_ip or not ip or not used_ip)
+        for *port, ip in pod.host_ports
+        for other in node.pods.values()
+        for *used_port, used_ip in other.host_ports
+    )
+
+
 _Filter: TypeAlias = Callable[[PodInfo, NodeInfo], str | None]
 """Returns the reason to exclude a node, or None."""
 _FIXED_FILTERS: tuple[_Filter, ...] = (_taint_toleration, _node_selector)
@@ -77,8 +86,10 @@ _ROOM_FILTERS: tuple[_Filter, ...] = (_pod_count, _cpu, _memory, _extended_resou
 
 def _find_reasons(pod: PodInfo, node: NodeInfo, volumes: PodVolumes) -> list[str]:
     """Return why the first failing filter excludes a node. Only a node without enough room has several reasons."""
-    fixed = next((reason for f in _FIXED_FILTERS if (reason := f(pod, node)) is not None), None)
-    return [fixed] if fixed is not None else find_shortages(pod, node) or volumes.find_conflicts(node)
+    for fixed in _FIXED_FILTERS:
+        if (reason := fixed(pod, node)) is not None:
+            return [reason]
+    return find_shortages(pod, node) or volumes.find_conflicts(node)
 
 
 def suits(pod: PodInfo, node: NodeInfo) -> bool:
@@ -89,6 +100,8 @@ def suits(pod: PodInfo, node: NodeInfo) -> bool:
 def find_shortages(pod: PodInfo, node: NodeInfo) -> list[str]:
     """Return the reasons why a node has no room for a Pod."""
     node = node.with_nominated(pod)
+    if pod.host_ports and _has_port_conflict(pod, node):
+        return ["node(s) didn't have free ports for the requested pod ports"]
     return [reason for f in _ROOM_FILTERS if (reason := f(pod, node)) is not None]
 
 
@@ -106,6 +119,8 @@ def _free_share(used: int, total: int) -> float:
 
 def _tolerated_preferences(pod: PodInfo, node: NodeInfo) -> float:
     """100 if the Pod tolerates all PreferNoSchedule taints, less for each that it does not tolerate."""
+    if not node.taints:
+        return 100
     taints = [t for t in node.taints if t.get("effect") == "PreferNoSchedule"]
     return 100 / (1 + sum(not any(tolerates(t, taint) for t in pod.tolerations) for taint in taints))
 

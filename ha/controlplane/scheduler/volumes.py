@@ -18,7 +18,7 @@ from ha.controlplane.scheduler.cache import NodeInfo
 from ha.kube.client import KubeClient
 from ha.kube.informer import Informer
 from ha.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Object
-from ha.kube.meta import annotations_of, is_deleting, name_of, object_key
+from ha.kube.meta import annotations_of, is_controlled_by, is_deleting, name_of, object_key
 from ha.kube.volumes import (
     BOUND_BY_CONTROLLER,
     NO_PROVISIONER,
@@ -26,6 +26,7 @@ from ha.kube.volumes import (
     belongs_to,
     claim_names,
     claim_reference,
+    ephemeral_claims,
     find_reserved,
     find_smallest,
     is_bound,
@@ -126,6 +127,8 @@ class VolumeBinder:
                 return PodVolumes(f'persistentvolumeclaim "{name}" not found')
             if is_deleting(claim):
                 return PodVolumes(f'persistentvolumeclaim "{name}" is being deleted')
+            if name in ephemeral_claims(pod) and not is_controlled_by(claim, pod):
+                return PodVolumes(f'persistentvolumeclaim "{name}" was not created for this pod')
             storage_class = self._classes.get(None, claim["spec"].get("storageClassName") or "")
             if is_bound(claim):
                 volume_name = claim["spec"]["volumeName"]

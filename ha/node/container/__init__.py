@@ -17,19 +17,19 @@ import trio
 
 from ha import http
 from ha.node.container.output import DRAIN_S, copy_output, write
-from ha.node.container.programs import FILES, PROGRAMS, Context
+from ha.node.container.programs import FILES, NGINX_COMMAND, PROGRAMS, Context, serve_nginx_on_demand
 from ha.node.container.sessions import MainCommand, SessionServer
-from ha.world import Container, Host, Mount
+from ha.world import Container, ContainerSpec, Host
 
 _CANNOT_START = 128
 
 
-class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    host_name: str
+class Config(ContainerSpec, frozen=True, forbid_unknown_fields=True, kw_only=True):
     argv: list[str]
-    environment: dict[str, str] = {}
-    directory: str = "/"
-    mounts: list[Mount] = []
+    environment: dict[str, str] = msgspec.field(default_factory=dict)
+    files: dict[str, str] = msgspec.field(default_factory=dict)
+    """The content of additional files, by path."""
+    has_nginx: bool = False
     stdin: bool = False
     terminal: bool = False
 
@@ -38,10 +38,11 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
     """Run the command. Raises SystemExit with its exit code."""
     files = {
         **FILES,
+        **({"/usr/sbin/nginx": NGINX_COMMAND} if config.has_nginx else {}),
         "/etc/hostname": f"{config.host_name}\n".encode(),
-        "/root/.curlrc": f"connect-to localhost::{host.address}:\n".encode(),  # curl ignores /etc/hosts for this name
+        **{path: text.encode() for path, text in config.files.items()},
     }
-    container = host.processes.container(config.host_name, config.mounts, files)
+    container = host.processes.container(config, files)
     sessions = SessionServer(container, config.environment, config.directory)
     listener = await host.processes.listen()
     code: int | None = None
@@ -51,9 +52,12 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
                 nursery.start_soon(partial(http.serve, listener, sessions.handle, log=host.log))
             task_status.started()
             program = PROGRAMS.get(PurePosixPath(config.argv[0]).name)
+            context = Context(host, container, config)
             if program is not None:
-                code = await program(Context(host, container, config.host_name), config.argv[1:])
+                code = await program(context, config.argv[1:])
             else:
+                if config.has_nginx:
+                    nursery.start_soon(serve_nginx_on_demand, context)
                 code = await _run_command(host, container, config, sessions)
             nursery.cancel_scope.cancel()
     finally:

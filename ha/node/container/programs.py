@@ -5,17 +5,19 @@ They run in the process of the container, so they start fast and need no program
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from pathlib import PurePosixPath
 from posixpath import normpath
 from typing import NamedTuple, TypeAlias
 
 import trio
 
-from ha import http
+from ha import grpc, http
 from ha.node.container.output import write
 from ha.spec.durations import parse_duration
-from ha.world import Container, Host
+from ha.world import Container, ContainerSpec, Host
 
 _HTML = "/usr/share/nginx/html"
 _WELCOME = b"""<!DOCTYPE html>
@@ -28,23 +30,37 @@ _WELCOME = b"""<!DOCTYPE html>
 </html>
 """
 _NSLOOKUP = rb"""#!/bin/sh
-# Looks up a name or an address of the cluster. There is no DNS server: the kubelet keeps /etc/hosts up to date.
-for name; do case $name in -*) ;; *) break ;; esac; done
-[ -n "$name" ] || { echo "usage: nslookup NAME" >&2; exit 2; }
-exec awk -v name="${name%.}" '
-    BEGIN { print "Server:\t\t/etc/hosts\n" }
-    /^#/ { next }
-    { for (i = 1; i <= NF; i++) if ($i == tolower(name) && !seen[$1]++) { print "Name:\t" $2 "\nAddress: " $1; n++ } }
-    END { if (!n) { print "** server can\047t find " name ": NXDOMAIN"; exit 1 } }
-' /etc/hosts
+# Runs the nslookup of the machine. Without one, the C library asks the DNS server.
+[ -x /usr/bin/nslookup ] && exec /usr/bin/nslookup "$@"
+case $#$1 in 1[!-]*) ;; *) echo "usage: nslookup NAME; for more, install nslookup on the machine" >&2; exit 2 ;; esac
+awk '/^nameserver/ { print "Server:\t\t" $2 "\n"; exit }' /etc/resolv.conf
+found=$(getent hosts "$1") || { echo "** server can't find $1"; exit 1; }
+echo "$found" | awk '{ print "Name:\t" $2 "\nAddress: " $1 }'
 """
+_OPEN_PIPE = "pipe=/dev/.nginx; mkfifo $pipe 2>/dev/null"
+NGINX_COMMAND = f"""#!/bin/sh
+# The process of the container serves the pages, as soon as this script writes to a pipe.
+case " $* " in
+*" -v "* | *" -V "*) echo "nginx version: nginx/stand-in" >&2; exit ;;
+*" -t "* | *" -T "* | *" -s reload "* | *" -s reopen "*) echo "nginx: this stand-in ignores $*" >&2; exit ;;
+*" -s "*) echo "nginx: this stand-in stops with its container" >&2; exit ;;
+esac
+{_OPEN_PIPE}
+exec 3<>$pipe
+echo >&3
+case "$*" in *"daemon off"*) exec sleep infinity ;; esac
+sleep infinity >/dev/null 2>&1 &
+""".encode()
 FILES: Mapping[str, bytes] = {
     f"{_HTML}/index.html": _WELCOME,
-    "/etc/host.conf": b"multi on\n",  # a name may have several addresses
+    "/etc/nsswitch.conf": b"hosts: files dns\n",  # a desktop sends names that end in ".local" to multicast DNS
     "/usr/local/bin/nslookup": _NSLOOKUP,
     "/usr/local/bin/python": b'#!/bin/sh\nexec python3 "$@"\n',
 }
 """Files that every container has."""
+_PATH = {"PATH": "/usr/bin:/bin"}
+_HEALTHY_S = 10.0
+"""How long ``agnhost liveness`` passes its probe."""
 _TEXT = "text/plain; charset=utf-8"
 _TYPES = {
     ".css": "text/css",
@@ -62,7 +78,7 @@ class Context(NamedTuple):
 
     host: Host
     container: Container
-    host_name: str
+    spec: ContainerSpec
 
 
 Program: TypeAlias = Callable[[Context, Sequence[str]], Awaitable[int]]
@@ -74,28 +90,51 @@ async def _pause(_context: Context, _arguments: Sequence[str]) -> int:
 
 
 async def _nginx(context: Context, _arguments: Sequence[str]) -> int:
-    """Serve the files below /usr/share/nginx/html at port 80."""
+    """Serve the files of one directory. The first ``listen`` and ``root`` of a mounted configuration apply."""
+    text = await _read_nginx_configuration(context)
+    port = next(iter(re.findall(r"\blisten\s+(?:\S+:)?(\d+)[\s;]", text)), "80")
+    root = next(iter(re.findall(r"\broot\s+(/[^\s;]*)", text)), _HTML)
 
     async def handle(request: http.Request) -> http.Response:
-        response = await _read_page(context.container, request)
+        response = await _read_page(context.container, root, request)
         peer = request.peer.partition(":")[0] or "-"
         write(f'{peer} "{request.method} {request.target} HTTP/1.1" {response.status}', "stdout", context.host.log)
         return response
 
-    await http.serve(await context.host.net.listen(80), handle, log=context.host.log)
+    await http.serve(await context.host.net.listen(int(port)), handle, log=context.host.log)
 
 
-async def _read_page(container: Container, request: http.Request) -> http.Response:
+async def _read_nginx_configuration(context: Context) -> str:
+    """Return the files that are mounted below /etc/nginx, without comments."""
+    paths = [mount.path for mount in context.spec.mounts if mount.path.startswith("/etc/nginx")]
+    if not paths:
+        return ""
+    grep = await context.container.start(["grep", "-rho", "--include=*.conf", "^[^#]*", *paths], environment=_PATH)
+    return b"".join([data async for data in grep.stdout]).decode(errors="replace")
+
+
+async def serve_nginx_on_demand(context: Context) -> None:
+    """Wait until a command of the container runs `NGINX_COMMAND`, then serve."""
+    try:
+        argv = ["sh", "-c", f"{_OPEN_PIPE}; exec head -c 1 $pipe"]
+        reader = await context.container.start(argv, environment=_PATH)
+        if await reader.stdout.receive_some():
+            await _nginx(context, ())
+    except OSError as error:
+        write(f"nginx: {error.strerror or error}", "stderr", context.host.log)
+
+
+async def _read_page(container: Container, root: str, request: http.Request) -> http.Response:
     if request.method not in ("GET", "HEAD"):
         return http.Response(405, b"405 Not Allowed\n", _TEXT)
     path = normpath(f"/{request.path}").lstrip("/")
     for name in (path, f"{path}/index.html"):
         try:
-            data = await container.read(f"{_HTML}/{name}")
+            data = await container.read(f"{root}/{name}")
         except FileNotFoundError:
             continue
         except OSError:  # this machine allows no containers, but the page needs none
-            data = FILES.get(f"{_HTML}/{name}", b"")
+            data = FILES.get(f"{root}/{name}", b"")
             if not data:
                 continue
         return http.Response(200, data, _TYPES.get(PurePosixPath(name).suffix, "application/octet-stream"))
@@ -109,15 +148,21 @@ async def _agnhost(context: Context, arguments: Sequence[str]) -> int:
     match name:
         case "pause":
             write("Paused", "stdout", context.host.log)
-            return await _pause(context, ())
+            await trio.sleep_forever()
         case "serve-hostname":
             return await _serve_http(context, options.get("port", "9376"), _answer_hostname)
         case "logs-generator":
             return await _generate_logs(context, options.get("log-lines-total", ""), options.get("run-duration", ""))
+        case "liveness":
+            return await _serve_http(context, "8080", partial(_answer_liveness, trio.current_time() + _HEALTHY_S))
+        case "grpc-health-checking":
+            return await _serve_http(
+                context, options.get("port", "5000"), _answer_netexec, {"/grpc.health.v1.Health/Check": _report_serving}
+            )
         case "netexec":
             return await _serve_http(context, options.get("http-port", "8080"), _answer_netexec)
-    problem = f"unknown command {name!r} for agnhost; available: logs-generator, netexec, pause, serve-hostname"
-    write(problem, "stderr", context.host.log)
+    available = "grpc-health-checking, liveness, logs-generator, netexec, pause, serve-hostname"
+    write(f"unknown command {name!r} for agnhost; available: {available}", "stderr", context.host.log)
     return 1
 
 
@@ -128,7 +173,9 @@ async def _generate_logs(context: Context, lines: str, duration: str) -> int:
         write("usage: logs-generator --log-lines-total 100 --run-duration 20s", "stderr", context.host.log)
         return 1
     for number in range(int(lines)):
-        write(f"{number} GET /api/v1/namespaces/kube-system/pods/{context.host_name} 200", "stdout", context.host.log)
+        write(
+            f"{number} GET /api/v1/namespaces/kube-system/pods/{context.spec.host_name} 200", "stdout", context.host.log
+        )
         await trio.sleep(pause_s)
     return 0
 
@@ -145,18 +192,33 @@ def _parse_options(arguments: Sequence[str]) -> dict[str, str]:
     return options
 
 
-async def _serve_http(context: Context, port: str, answer: Callable[[Context, http.Request], http.Response]) -> int:
+async def _serve_http(
+    context: Context,
+    port: str,
+    answer: Callable[[Context, http.Request], http.Response],
+    methods: Mapping[str, grpc.Method] | None = None,
+) -> int:
     async def handle(request: http.Request) -> http.Response:
         await trio.lowlevel.checkpoint()
         return answer(context, request)
 
     listener = await context.host.net.listen(int(port))
     write(f"Started HTTP server on port {port}", "stderr", context.host.log)
-    await http.serve(listener, handle, log=context.host.log)
+    rpc = grpc.server(methods, message_bytes=1024, log=context.host.log) if methods else None
+    await http.serve(listener, handle, http2=rpc, log=context.host.log)
+
+
+async def _report_serving(call: grpc.Call) -> None:
+    await call.receive()
+    await call.send(b"\x08\x01", last=True)  # status: SERVING
+
+
+def _answer_liveness(until_s: float, _context: Context, _request: http.Request) -> http.Response:
+    return http.Response(200, b"ok", _TEXT) if trio.current_time() < until_s else http.Response(500, b"error", _TEXT)
 
 
 def _answer_hostname(context: Context, _request: http.Request) -> http.Response:
-    return http.Response(200, context.host_name.encode(), _TEXT)
+    return http.Response(200, context.spec.host_name.encode(), _TEXT)
 
 
 def _answer_netexec(context: Context, request: http.Request) -> http.Response:
@@ -170,7 +232,7 @@ def _answer_netexec(context: Context, request: http.Request) -> http.Response:
         case "/healthz":
             text = "ok"
         case "/hostname" | "/hostName":
-            text = context.host_name
+            text = context.spec.host_name
         case _:
             return http.Response(404, b"404 page not found\n", _TEXT)
     return http.Response(200, text.encode(), _TEXT)

@@ -19,6 +19,9 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, SECRET, Kind, Object
 from ha.kube.quantity import parse_quantity
 from ha.kube.tokens import LIFETIME_S, claims_of
+from ha.kube.volumes import claim_name
+from ha.node.kubelet.logs import LogOptions, render
+from ha.node.runtime import Container
 from ha.world import Host, Mount
 
 Read: TypeAlias = Callable[[Kind, str, str], Awaitable[Object]]
@@ -34,8 +37,9 @@ _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _REFERENCE = re.compile(r"\$\$|\$\(([-._a-zA-Z0-9]+)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.+)'\]")
 _MESSAGE_BYTES_MAX = 4096
+_LOG_MESSAGE_BYTES_MAX = 2048
 _WITH_FILES = ("configMap", "downwardAPI", "projected", "secret")
-_VOLUMES = "configMap, downwardAPI, emptyDir, hostPath, persistentVolumeClaim, projected, secret"
+_VOLUMES = "configMap, downwardAPI, emptyDir, ephemeral, hostPath, persistentVolumeClaim, projected, secret"
 
 
 class InputError(Exception):
@@ -81,7 +85,7 @@ class Inputs:
         for variable in container.get("env") or []:
             value = await self._variable(variable, container)
             if value is not None:
-                variables[variable["name"]] = expand(value, variables)
+                variables[variable["name"]] = value if "valueFrom" in variable else expand(value, variables)
         return variables
 
     async def _variable(self, variable: Object, container: Object) -> str | None:
@@ -95,6 +99,13 @@ class Inputs:
         if "resourceFieldRef" in source:
             return self._resource(source["resourceFieldRef"], container)
         return str(variable.get("value") or "")
+
+    def _downward_item(self, item: Object) -> str:
+        if (reference := item.get("resourceFieldRef")) is None:
+            return self._field(item["fieldRef"]["fieldPath"])
+        spec = self._pod["spec"]
+        by_name = {container["name"]: container for container in (*spec["containers"], *spec.get("initContainers", ()))}
+        return self._resource(reference, by_name[reference["containerName"]])
 
     def _field(self, path: str) -> str:
         """A field of the pod (the downward API)."""
@@ -158,7 +169,7 @@ class Inputs:
 
     # --- volumes
 
-    async def mounts(self, container: Object) -> list[Mount]:
+    async def mounts(self, container: Object, environment: Mapping[str, str]) -> list[Mount]:
         """Prepare the volumes of a container. Raises InputError, ApiError, HttpError, OSError."""
         volumes = {volume["name"]: volume for volume in self._pod["spec"].get("volumes") or []}
         mounts = []
@@ -167,7 +178,7 @@ class Inputs:
             if name not in volumes:
                 raise InputError(f"volume {name!r} not found")
             source = await self._prepare(volumes[name])
-            if sub_path := mount.get("subPath"):
+            if sub_path := mount.get("subPath") or expand(mount.get("subPathExpr", ""), environment):
                 if sub_path.startswith("/") or ".." in sub_path.split("/"):
                     raise InputError(f"subPath {sub_path!r} must be a relative path without '..'")
                 source += f"/{sub_path}"
@@ -177,8 +188,8 @@ class Inputs:
 
     async def _prepare(self, volume: Object) -> str:
         """Write the files of a volume. Returns its path on the kubelet's disk."""
-        if "persistentVolumeClaim" in volume:
-            return await self._find_claim(self._namespace, volume["persistentVolumeClaim"]["claimName"])
+        if claim := claim_name(self._pod, volume):
+            return await self._find_claim(self._namespace, claim)
         if "hostPath" in volume:
             return _host_directory(volume["hostPath"])
         if "emptyDir" not in volume and not self._read_tokens(volume):
@@ -218,7 +229,7 @@ class Inputs:
             return {path: data for part in parts for path, data in part.items()}
         if "downwardAPI" in source:
             items: Sequence[Object] = source["downwardAPI"].get("items") or []
-            return {item["path"]: self._field(item["fieldRef"]["fieldPath"]).encode() for item in items}
+            return {item["path"]: self._downward_item(item).encode() for item in items}
         for kind, field in ((CONFIG_MAP, "configMap"), (SECRET, "secret")):
             if field in source:
                 values = await self._values(kind, source[field]) or {}
@@ -241,7 +252,17 @@ class Inputs:
     def _message_file(self, container: str) -> str:
         return f"{directory_of(self._pod['metadata']['uid'])}/messages/{container}"
 
-    def read_message(self, container: str) -> str:
+    def read_message(self, container: Object, ended: Container) -> str:
+        """Return the termination message. After a failure, ``FallbackToLogsOnError`` falls back to the log."""
+        message = self._read_message_file(ended.name)
+        if message or not ended.exit_code or container.get("terminationMessagePolicy") != "FallbackToLogsOnError":
+            return message
+        start = max(ended.log_start, (ended.log_end or 0) - _MESSAGE_BYTES_MAX)
+        data, _ = self._host.processes.read_log(ended.process, start)
+        output = b"".join(render(data, LogOptions(), is_component=False))
+        return output[-_LOG_MESSAGE_BYTES_MAX:].decode(errors="replace")
+
+    def _read_message_file(self, container: str) -> str:
         try:
             return self._host.disk.read(self._message_file(container))[-_MESSAGE_BYTES_MAX:].decode(errors="replace")
         except FileNotFoundError:

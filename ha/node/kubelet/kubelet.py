@@ -92,6 +92,7 @@ class _ApiParts:
     async def run(self, kubelet: Kubelet) -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.registration.run)
+            await self.registration.registered.wait()  # only one task retries while the API servers start
             nursery.start_soon(self.lease.run)
             nursery.start_soon(self.status_manager.run)
             nursery.start_soon(self.events.run)
@@ -99,7 +100,6 @@ class _ApiParts:
             nursery.start_soon(self.names.run)
             await nursery.start(self.pods.run)
             kubelet.stop_orphans()
-            await self.registration.registered.wait()
             await self.mirrors.run()
 
 

@@ -25,6 +25,8 @@ from ha.world import Host
 _VERSION = "v1.32.0"
 _RETRY_MIN_S = 0.1
 _RETRY_MAX_S = 2.0
+_START_S = 4.0
+"""A new kubelet does not back off for this long. The API servers may still be starting."""
 _CONDITIONS = (
     ("MemoryPressure", "False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
     ("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
@@ -47,14 +49,15 @@ class NodeRegistration:
 
     async def run(self) -> None:
         """Register, then report until cancelled."""
-        retry_s = _RETRY_MIN_S
+        retry_s, started_s = _RETRY_MIN_S, trio.current_time()
         while True:
             try:
                 await self._sync()
             except (ApiError, HttpError) as error:
                 self._host.log("node status not reported", error=str(error))
                 await trio.sleep(retry_s * self._host.random.uniform(0.5, 1.0))
-                retry_s = min(retry_s * 2, _RETRY_MAX_S)
+                if trio.current_time() - started_s > _START_S:
+                    retry_s = min(retry_s * 2, _RETRY_MAX_S)
             else:
                 retry_s = _RETRY_MIN_S
                 await trio.sleep(self._config.node_status_update_s)
@@ -81,11 +84,13 @@ class NodeRegistration:
                 raise
         node = self._new_node()
         try:
-            return await self._client.create(NODE, node)
+            created = await self._client.create(NODE, node)
         except ApiError as error:
             if error.status != 409:
                 raise
-        return await self._client.get(NODE, self._config.node_name)
+            return await self._client.get(NODE, self._config.node_name)
+        self._reported_s = trio.current_time()
+        return created
 
     async def _update_labels(self, node: Object) -> Object:
         """Update the labels of a node that was registered before. Its taints belong to the controllers now."""

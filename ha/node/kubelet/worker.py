@@ -57,7 +57,7 @@ from ha.node.kubelet.pods import (
     should_restart,
 )
 from ha.node.kubelet.probes import ProbeResults, initial_results, run_probes
-from ha.node.kubelet.service_names import ServiceNames
+from ha.node.kubelet.service_names import ServiceNames, resolver_files
 from ha.node.kubelet.status import EXPIRED, ContainerView, active_left_s, is_initialized, pod_status, restart_count
 from ha.node.kubelet.status_manager import StatusManager
 from ha.node.runtime import Container, ContainerConfig, ContainerStartError, ProcessRuntime
@@ -265,7 +265,7 @@ class PodWorker:
         self._stop_probes(state)
         due_s = state.retry_at_s
         if current is not None:
-            state.message = self._inputs().read_message(current.name)
+            state.message = self._inputs().read_message(container, current)
             if not should_restart(self.pod, current):
                 return float("inf")
             if state.backoff.record_exit(current.id, current.finished_s - current.started_s) and state.backoff.delay_s:
@@ -326,17 +326,21 @@ class PodWorker:
             raise InputError(NO_COMMANDS)
         pod_ip = self._runtime.assign_address(self.uid)
         inputs = self._inputs()
-        mounts, services = await inputs.mounts(container), {}
-        if self._names is not None:
-            mounts = [*await self._names.mounts(self.pod, host_name(self.pod), pod_ip), *mounts]
-            services = self._names.environment(self.pod)
+        services = {} if self._names is None else await self._names.environment(self.pod)
         environment = await inputs.environment(container, services)
+        mounts = await inputs.mounts(container, environment)
+        security = self.pod["spec"].get("securityContext", {}) | container.get("securityContext", {})
         config = ha.node.container.Config(
             host_name=host_name(self.pod),
             argv=[expand(word, environment) for word in argv],
             environment=environment,
             directory=container.get("workingDir") or "/",
             mounts=[*mounts, *inputs.mount_message(container, mounts)],
+            files=resolver_files(self.pod, pod_ip, self._host.address),
+            has_nginx="nginx" in command_line(container["image"], None, None),
+            user=security.get("runAsUser", 0),
+            group=security.get("runAsGroup", 0),
+            read_only=security.get("readOnlyRootFilesystem", False),
             stdin=bool(container.get("stdin")),
             terminal=bool(container.get("tty")),
         )

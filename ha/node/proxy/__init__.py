@@ -6,6 +6,7 @@ IPs. The nodes share one loopback device, so the proxy of any node may accept a 
 
     table       Services and EndpointSlices to forwarding table: pure
     forwarder   listens, relays, and keeps session affinity
+    dns         resolves the names of Services
     proxy       follows the API; serves /healthz, /metrics and /table
 """
 

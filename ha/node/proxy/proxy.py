@@ -3,6 +3,9 @@
 Upstream limits how often it programs the kernel (``BoundedFrequencyRunner``). Here, the first change after a quiet
 period is applied at once. Later changes within the minimum period are applied together at its end. The proxy applies
 nothing before it has listed both Services and EndpointSlices, because a partial table would cut existing connections.
+
+Unlike upstream, the first ready endpoint of a slice ends the period early. Until it is applied, the Service may refuse
+connections, and a client Pod here starts within milliseconds.
 """
 
 from __future__ import annotations
@@ -18,8 +21,9 @@ from ha.kube.kinds import ENDPOINT_SLICE, NODE, SERVICE, Object
 from ha.kube.meta import is_deleting, timestamp
 from ha.kube.taints import has_taint
 from ha.metrics import Histogram, Metrics, exponential_buckets
+from ha.node.proxy.dns import DnsServer
 from ha.node.proxy.forwarder import Forwarder
-from ha.node.proxy.table import Table, build_table
+from ha.node.proxy.table import Table, build_table, ready_endpoints
 from ha.world import Address, Credentials, Host, with_tls
 
 _TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
@@ -73,26 +77,34 @@ class Proxy:
         self._pending_since_s: float | None = None
         """Time of the oldest change that is not applied yet."""
         self._changed = trio.Event()
+        self._quiet_period = trio.CancelScope()
         self._services = Informer(client, SERVICE, host=host, on_change=self._on_change)
         self._slices = Informer(client, ENDPOINT_SLICE, host=host, on_change=self._on_change)
+        self._dns = DnsServer(host, self._services, self._slices)
         self._nodes = Informer(client, NODE, host=host, field_selector=f"metadata.name={config.node_name}")
 
     async def run(self) -> None:
         """Forward connections until cancelled."""
         async with trio.open_nursery() as nursery:
             await nursery.start(self._forwarder.run)
+            nursery.start_soon(self._dns.run)
             for informer in (self._services, self._slices, self._nodes):
                 nursery.start_soon(informer.run)
             await self._services.synced.wait()
             await self._slices.synced.wait()
             while True:
+                self._quiet_period = trio.CancelScope()
                 await self._sync()
-                await trio.sleep(self._config.min_sync_period_s)
+                with self._quiet_period:
+                    await trio.sleep(self._config.min_sync_period_s)
                 retry_s = self._config.sync_period_s if self._forwarder.needs_retry else float("inf")
                 with trio.move_on_after(retry_s):
                     await self._changed.wait()
 
-    def _on_change(self, _old: Object | None, _new: Object | None) -> None:
+    def _on_change(self, old: Object | None, new: Object | None) -> None:
+        self._dns.invalidate()
+        if ready_endpoints(new or {}) and not ready_endpoints(old or {}):
+            self._quiet_period.cancel()
         if self._pending_since_s is None:
             self._pending_since_s = trio.current_time()
         self._changed.set()

@@ -18,7 +18,7 @@ from ha.kube.kinds import Object
 from ha.kube.meta import labels_of
 from ha.world import Address
 
-_SERVICE_NAME = "kubernetes.io/service-name"
+SERVICE_NAME = "kubernetes.io/service-name"
 _OTHER_PROXY = "service.kubernetes.io/service-proxy-name"
 _AFFINITY_TIMEOUT_S = 10800
 
@@ -126,6 +126,10 @@ def cluster_addresses(table: Table, subnet: str) -> dict[Address, ServicePortNam
     }
 
 
+def ready_endpoints(slice_: Object) -> list[Object]:
+    return [e for e in slice_.get("endpoints") or () if (e.get("conditions") or {}).get("ready") is not False]
+
+
 def _is_proxied(service: Object) -> bool:
     spec = service.get("spec") or {}
     has_ip = bool(spec.get("clusterIP")) and spec["clusterIP"] != "None"
@@ -182,7 +186,7 @@ def _endpoints(slices: Iterable[Object]) -> Mapping[ServicePortName, dict[Addres
             slice_ = msgspec.convert(obj, _EndpointSlice)
         except msgspec.ValidationError:
             continue  # a malformed object must not stop the proxy
-        service = (slice_.metadata.labels or {}).get(_SERVICE_NAME)
+        service = (slice_.metadata.labels or {}).get(SERVICE_NAME)
         if not service or slice_.address_type != "IPv4":
             continue
         for port in slice_.ports or []:

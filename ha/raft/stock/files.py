@@ -144,7 +144,7 @@ class JournalFile:
     """Replaces the memory map of `pysyncobj.journal.FileJournal`."""
 
     def __init__(self, path: FilePath) -> None:
-        self._file = path.files.disk.open(path)
+        self._file = path.files.disk.open(str(path))  # faults record the name, so it must be a plain str
         content = self._file.read()
         self._content = bytearray(content[: _end_of_records(content)])
         if len(content) > len(self._content):

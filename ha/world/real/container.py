@@ -2,8 +2,9 @@
 
 A user namespace gives this process the rights that mounts need (user_namespaces(7)). The commands see the programs of
 the machine, such as ``/usr`` and ``/etc``, through overlays: what they write goes to the disk of this process. Every
-other directory is empty, as in a small image. So no command changes the files of the user by accident. A hostile
-command can escape: it keeps its capabilities in the namespace.
+other directory is empty, as in a small image. So no command changes the files of the user by accident. Commands
+lose the capabilities to mount and to change their root. The source of a mount must not contain a symbolic link, because
+an earlier command may have created it.
 
 The first process of the PID namespace only waits for the end of this process. When it ends, the kernel kills every
 command, with all that they started in the background.
@@ -14,26 +15,36 @@ After that this process cannot start threads. So it starts its children itself, 
 from __future__ import annotations
 
 import ctypes
+import errno
 import fcntl
 import os
 import shutil
 import signal
+import socket
 import struct
 import subprocess
 import termios
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from posixpath import normpath
+from stat import S_ISLNK
 
 import trio
 
-from ha.world import SIGNALS, Command, Mount, Signal
+from ha.world import SIGNALS, Command, ContainerSpec, Mount, Signal
+from ha.world.real import pod_network
 from ha.world.real.lifeline import die_with_parent
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _CLONE_NEWNS, _CLONE_NEWUTS, _CLONE_NEWUSER, _CLONE_NEWPID = 0x20000, 0x4000000, 0x10000000, 0x20000000
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC, _MS_PRIVATE = 1, 32, 4096, 16384, 1 << 18
+_PR_SET_NO_NEW_PRIVS = 38
+_CAPABILITY_VERSION = 0x20080522
+_USER_NAMESPACE_CAPABILITIES = 0b11111011
+"""Capabilities of commands: CHOWN, DAC_OVERRIDE, FOWNER, FSETID, KILL, SETGID, SETUID. They apply to one user only."""
+_ROOT_CAPABILITIES = 1 << 10
+"""The only capability of commands that run as root, without a user namespace: NET_BIND_SERVICE."""
 _KEPT_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC
 _OVERLAID = ("bin", "etc", "lib", "lib32", "lib64", "libx32", "opt", "sbin", "usr")
 """The programs of the machine, and their configuration."""
@@ -45,6 +56,7 @@ _LINKS = {
     "dev/stderr": "fd/2",
 }
 _DIRECTORIES = ("dev/pts", "dev/shm", "var/lib", "var/log", "var/run", "var/tmp")
+_RESOLVER = "/etc/resolv.conf"
 _ADVICE = (
     "this machine does not allow unprivileged user namespaces, which containers need to run commands; "
     "on Ubuntu: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0"
@@ -54,10 +66,13 @@ _ADVICE = (
 class RealContainer:
     """Implements `ha.world.Container`."""
 
-    def __init__(self, disk: Path, name: str, mounts: Sequence[tuple[Path, Mount]], files: Mapping[str, bytes]) -> None:
-        """`disk` is the directory of this process, `name` the host name. `mounts` have their source on this machine."""
-        self._disk, self._name, self._mounts, self._files = disk, name, mounts, files
+    def __init__(
+        self, disk: Path, spec: ContainerSpec, files: Mapping[str, bytes], serve_network: Callable[[int], None]
+    ) -> None:
+        """`disk` is the directory of this process. `serve_network` starts `pod_network.serve` in the background."""
+        self._disk, self._spec, self._files, self._serve_network = disk, spec, files, serve_network
         self._root = disk / "root"
+        self._capabilities = _ROOT_CAPABILITIES
         self._init: subprocess.Popen[bytes] | None = None
         """The first process of the PID namespace."""
         self._failure: OSError | None = None
@@ -116,22 +131,28 @@ class RealContainer:
         terminal: int | None = None,
     ) -> subprocess.Popen[bytes]:
         stream = subprocess.PIPE if terminal is None else terminal
+        ours, theirs = socket.socketpair()
 
         def enter() -> None:
-            os.chroot(self._root)
-            os.chdir(directory)
+            _confine(self._root, directory, self._capabilities)
+            pod_network.intercept(theirs)
             if terminal is not None:
                 fcntl.ioctl(0, termios.TIOCSCTTY, 0)
 
-        return subprocess.Popen(  # noqa: S603  (a single thread; any command is the point)
-            list(argv),
-            env=dict(environment),
-            start_new_session=True,  # so that ``kill 0`` in a command does not reach the node
-            preexec_fn=enter,  # noqa: PLW1509  (a single thread)
-            stdin=stream,
-            stdout=stream,
-            stderr=stream,
-        )
+        with ours, theirs:
+            process = subprocess.Popen(  # noqa: S603  (a single thread; any command is the point)
+                list(argv),
+                env=dict(environment),
+                start_new_session=True,  # so that ``kill 0`` in a command does not reach the node
+                preexec_fn=enter,  # noqa: PLW1509  (a single thread)
+                stdin=stream,
+                stdout=stream,
+                stderr=stream,
+            )
+            theirs.close()
+            for notifications in socket.recv_fds(ours, 1, 1)[1]:
+                self._serve_network(notifications)
+        return process
 
     def _open(self) -> None:
         """Move this process into its namespaces, mount the root file system, and start the first process. Once."""
@@ -149,19 +170,24 @@ class RealContainer:
             shutil.rmtree(self._disk / old, ignore_errors=True)
         parent, uid, gid = os.getppid(), os.getuid(), os.getgid()
         try:
-            _check(_libc.unshare(_CLONE_NEWNS | _CLONE_NEWUTS | _CLONE_NEWUSER | _CLONE_NEWPID), "unshare")
-            die_with_parent(parent)  # the kernel may have reset this with the credentials
-            _become_root(uid, gid)
-            self._mount_root()
+            namespaces = _CLONE_NEWNS | _CLONE_NEWUTS | _CLONE_NEWPID
+            stays_root = uid == self._spec.user == self._spec.group == 0  # a user namespace cannot bind low ports
+            if not stays_root or _libc.unshare(namespaces) != 0:
+                _check(_libc.unshare(namespaces | _CLONE_NEWUSER), "unshare")
+                die_with_parent(parent)  # the kernel may have reset this with the credentials
+                _map_ids(f"{self._spec.user} {uid} 1", f"{self._spec.group} {gid} 1")
+                self._capabilities = _USER_NAMESPACE_CAPABILITIES
+            _mount(None, Path("/"), _MS_PRIVATE | _MS_REC)
         except PermissionError as error:
             raise OSError(error.errno, f"{_ADVICE} ({error.strerror})") from error
-        name = self._name.encode()
+        self._mount_root()
+        name = self._spec.host_name.encode()
         _check(_libc.sethostname(name, len(name)), "sethostname")
 
         def begin() -> None:
-            _mount("proc", self._root / "proc", 0, "proc")
+            _mount("proc", self._root / "proc", _MS_RDONLY, "proc")
             signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel then reaps orphans
-            os.chroot(self._root)
+            _confine(self._root, "/", self._capabilities)
 
         return subprocess.Popen(
             ["cat"],  # noqa: S607  (ends with this process, which holds the other end of its input)
@@ -173,9 +199,11 @@ class RealContainer:
         )
 
     def _mount_root(self) -> None:
-        _mount(None, Path("/"), _MS_PRIVATE | _MS_REC)
         self._root.mkdir(parents=True)
-        self._add_files()
+        _mount(str(self._root), self._root, _MS_BIND)  # only a mount can become read-only
+        outer_first = sorted(self._spec.mounts, key=lambda mount: Path(mount.path).parts)
+        mounts = [(_open_source(self._disk.parent / mount.process, mount.source), mount) for mount in outer_first]
+        self._add_files(mounts)
         for source in sorted(Path("/").iterdir()):
             target = self._root / source.name
             if source.is_symlink():
@@ -188,13 +216,26 @@ class RealContainer:
                     _mount(str(source), target, _MS_BIND | _MS_REC)
         self._add_devices()
         (self._root / "tmp").chmod(0o1777)
-        for source, mount in self._mounts:
-            _bind(source, self._locate(mount.path), read_only=mount.read_only)
+        for source, mount in mounts:
+            target = self._locate(mount.path)
+            _create_mount_point(source, target)  # it may be inside another volume
+            _mount(str(source), target, _MS_BIND)
+        self._make_read_only()
+
+    def _make_read_only(self) -> None:
+        paths = {mount.path for mount in self._spec.mounts if mount.read_only}
+        if self._spec.read_only:
+            overlays = {f"/{name}" for name in _OVERLAID if (self._disk / "work" / name).exists()}
+            paths |= {"/", *overlays} - {mount.path for mount in self._spec.mounts}
+        for target in map(self._locate, paths):
+            kept = os.statvfs(target).f_flag & _KEPT_FLAGS  # the kernel forbids to drop them
+            _mount(None, target, _MS_REMOUNT | _MS_BIND | _MS_RDONLY | kept)
 
     def _add_devices(self) -> None:
         """Fill ``/dev``. It is not the directory of the machine, because Pods mount files there."""
         for directory in _DIRECTORIES:
             (self._root / directory).mkdir(parents=True, exist_ok=True)
+        _mount(str(self._root / "dev"), self._root / "dev", _MS_BIND)  # writable even in a read-only root
         for name in _DEVICES:
             (self._root / "dev" / name).touch()
         for name in (*_DEVICES, "pts"):
@@ -202,7 +243,7 @@ class RealContainer:
         for path, target in _LINKS.items():
             (self._root / path).symlink_to(target)
 
-    def _add_files(self) -> None:
+    def _add_files(self, mounts: Sequence[tuple[Path, Mount]]) -> None:
         """Create the files of the image and the mount points, before the overlays exist.
 
         Afterwards only root could create them, because root owns most directories of the machine.
@@ -210,20 +251,16 @@ class RealContainer:
         for path, data in self._files.items():
             file = self._place(path)
             file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_bytes(data)
+            file.write_bytes(data + _name_servers() if path == _RESOLVER else data)
             file.chmod(0o755 if data.startswith(b"#!") else 0o644)
-        for source, mount in self._mounts:
-            target = self._place(mount.path)
-            if source.is_file():
-                target.parent.mkdir(parents=True, exist_ok=True)
-                target.touch()
-            else:
-                source.mkdir(parents=True, exist_ok=True)
-                target.mkdir(parents=True, exist_ok=True)
+        for source, mount in mounts:
+            _create_mount_point(source, self._place(mount.path))
+        self._place(self._spec.directory).mkdir(parents=True, exist_ok=True)
 
     def _place(self, path: str) -> Path:
         """Where to create a file so that it appears at this path of the container."""
-        relative = Path(normpath(f"/{path}").lstrip("/"))
+        top, _, rest = normpath(f"/{path}").lstrip("/").partition("/")
+        relative = Path("/", top).resolve().relative_to("/") / rest  # /bin may be a link to /usr/bin
         return (
             self._disk / "changes" if relative.parts[:1] and relative.parts[0] in _OVERLAID else self._root
         ) / relative
@@ -279,18 +316,50 @@ class RealCommand:
         return code if code >= 0 else 128 - code
 
 
-def _become_root(uid: int, gid: int) -> None:
-    """Show this user as root in the new user namespace."""
-    for file, text in (("setgroups", "deny"), ("uid_map", f"0 {uid} 1"), ("gid_map", f"0 {gid} 1")):
+def _map_ids(users: str, groups: str) -> None:
+    """Set the ids that this user has in the new user namespace."""
+    for file, text in (("setgroups", "deny"), ("uid_map", users), ("gid_map", groups)):
         Path("/proc/self", file).write_text(text)
 
 
-def _bind(source: Path, target: Path, *, read_only: bool) -> None:
-    """Mount a file or directory."""
-    _mount(str(source), target, _MS_BIND)
-    if read_only:
-        kept = os.statvfs(source).f_flag & _KEPT_FLAGS  # the kernel forbids to drop them
-        _mount(None, target, _MS_REMOUNT | _MS_BIND | _MS_RDONLY | kept)
+def _name_servers() -> bytes:
+    """Return the lines that name the DNS servers of the machine. They resolve what the cluster's server refuses."""
+    lines = Path(_RESOLVER).read_bytes().splitlines(keepends=True) if Path(_RESOLVER).exists() else []
+    return b"".join(line for line in lines if line.startswith(b"nameserver"))
+
+
+def _confine(root: Path, directory: str, capabilities: int) -> None:
+    """Enter the container. Keep only these capabilities, and let no program gain others."""
+    os.chroot(root)
+    os.chdir(f"/{directory.lstrip('/')}")
+    header, sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION), (ctypes.c_uint32 * 6)(capabilities, capabilities)
+    _check(_libc.capset(header, sets), "capset")
+    _check(_libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "prctl")
+
+
+def _open_source(disk: Path, source: str) -> Path:
+    """Open the source of a mount, and create missing directories. Raises OSError for a symbolic link.
+
+    Returns the path of the open file, which another container cannot replace with a link.
+    """
+    disk.mkdir(parents=True, exist_ok=True)
+    fd = os.open(disk, os.O_PATH)
+    for name in Path(source).parts:
+        with suppress(FileExistsError):
+            os.mkdir(name, dir_fd=fd)
+        parent, fd = fd, os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=fd)
+        os.close(parent)
+        if S_ISLNK(os.fstat(fd).st_mode):
+            raise OSError(errno.ELOOP, f"cannot mount a volume: {name!r} in its path is a symbolic link")
+    return Path(f"/proc/self/fd/{fd}")
+
+
+def _create_mount_point(source: Path, target: Path) -> None:
+    if source.is_dir():
+        target.mkdir(parents=True, exist_ok=True)
+    elif not target.exists():
+        target.parent.mkdir(parents=True, exist_ok=True)
+        target.touch()
 
 
 def _mount(source: str | None, target: Path, flags: int, kind: str | None = None, options: str | None = None) -> None:

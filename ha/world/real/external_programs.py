@@ -53,7 +53,7 @@ _HAPROXY = _Requirement(
     name="HAProxy",
     version_flag="-v",
     pattern=re.compile(r"^HA-?Proxy version ((\d+)\.(\d+)\S*)", re.MULTILINE),
-    oldest=(2, 2),  # the first with `http-check send`
+    oldest=(2, 4),  # for `ssl-load-extra-del-ext`
     advice="the system's package haproxy, a haproxy on the PATH, or load_balancer: {binary: PATH}",
 )
 

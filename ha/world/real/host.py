@@ -15,10 +15,10 @@ import trio
 
 from ha.world import (
     Container,
+    ContainerSpec,
     Disk,
     Identity,
     Listener,
-    Mount,
     Network,
     Processes,
     ProcessExit,
@@ -32,7 +32,7 @@ from ha.world import (
 from ha.world.log_format import log_line
 from ha.world.real import node_sockets
 from ha.world.real.container import RealContainer
-from ha.world.real.network import actual_port, shared_subnet
+from ha.world.real.network import shared_subnet
 from ha.world.real.resource_usage import measure_process, measure_processes
 from ha.world.real.system_info import read_system_info
 from ha.world.real.zygote.client import ZygoteClient
@@ -102,9 +102,6 @@ class RealHost:
     def secret_bytes(self, count: int) -> bytes:
         return os.urandom(count)
 
-    def actual_port(self, port: int) -> int:
-        return actual_port(port)
-
     def wall_clock(self) -> float:
         return time.time() + self.clock.offset_s()
 
@@ -120,8 +117,19 @@ class RealHost:
 class NodeProcesses:
     """Implements `ha.world.Processes` for one process, through the zygote. `directory` holds the process's disk."""
 
-    def __init__(self, zygote: ZygoteClient, node: str, directory: Path, intercept_syncs: Callable[[], None]) -> None:
-        """`intercept_syncs`: lets disk faults affect the program that this process executes next."""
+    def __init__(
+        self,
+        zygote: ZygoteClient,
+        node: str,
+        directory: Path,
+        intercept_syncs: Callable[[], None],
+        serve_network: Callable[[int], None],
+    ) -> None:
+        """`intercept_syncs`: lets disk faults affect the program that this process executes next.
+
+        `serve_network`: see `RealContainer`.
+        """
+        self._serve_network = serve_network
         self._zygote = zygote
         self._node = node
         self._directory = directory
@@ -188,10 +196,8 @@ class NodeProcesses:
     def _log(self, name: str) -> Path:
         return self._directory.parents[2] / "logs" / self._node / f"{name}.log"
 
-    def container(self, name: str, mounts: Sequence[Mount], files: Mapping[str, bytes]) -> Container:
-        disks = self._directory.parent
-        sources = [(disks / mount.process / mount.source, mount) for mount in mounts]
-        return RealContainer(self._directory, name, sources, files)
+    def container(self, spec: ContainerSpec, files: Mapping[str, bytes]) -> Container:
+        return RealContainer(self._directory, spec, files, self._serve_network)
 
 
 class NoProcesses:
@@ -236,10 +242,5 @@ class NoProcesses:
     def read_log(self, name: str, position: int) -> tuple[bytes, int]:  # noqa: ARG002
         return b"", position
 
-    def container(
-        self,
-        name: str,  # noqa: ARG002  (required by the protocol)
-        mounts: Sequence[Mount],  # noqa: ARG002
-        files: Mapping[str, bytes],  # noqa: ARG002
-    ) -> Container:
+    def container(self, spec: ContainerSpec, files: Mapping[str, bytes]) -> Container:  # noqa: ARG002  (the protocol)
         raise ValueError("a client is no node, and has no container")

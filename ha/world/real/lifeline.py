@@ -14,6 +14,7 @@ the project is imported at the top. Rejected: ``preexec_fn`` (unsafe with other 
 from __future__ import annotations
 
 import ctypes
+import gc
 import os
 import signal
 import sys
@@ -45,6 +46,7 @@ def set_process_title(title: str) -> None:
 
 if __name__ == "__main__":
     die_with_parent(int(sys.argv[1]))
+    gc.disable()  # until the first fork: imports create little garbage
     from ha.world.real.zygote.server import main
 
     main(int(sys.argv[2]))

@@ -30,7 +30,7 @@ from ha.world.copying import copy_chunk, send_chunk
 from ha.world.real.routed_stream import RoutedStream
 from ha.world.real.routes import Routes
 from ha.world.real.socket_copy import copy_socket
-from ha.world.real.socket_owners import NodeFinder, find_socket
+from ha.world.real.socket_owners import NodeFinder, find_socket, is_trusted_sender
 from ha.world.real.sockets import SocketListener, SocketStream
 from ha.world.real.tls import TlsClient, TlsStream, server_context
 
@@ -40,6 +40,7 @@ _FIRST_NODE = 10
 _FIRST_CLIENT = 200
 _FIRST_SHARED = 192
 _BACKLOG = 1024
+_DATAGRAM_BYTES_MAX = 4096
 _FIRST_FREE_PORT = (
     int(Path("/proc/sys/net/ipv4/ip_unprivileged_port_start").read_text(encoding="ascii")) if os.geteuid() else 0
 )
@@ -202,6 +203,14 @@ class LoopbackNetwork:
                 return None
             route = self._routes.to(node)
         return SocketStream(sock) if route is None else RoutedStream(sock, route, is_accepted=True)
+
+    async def serve_datagrams(self, port: int, respond: Callable[[bytes], bytes]) -> None:
+        with trio.socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+            await sock.bind((self._address, actual_port(port)))
+            while True:
+                request, sender = await sock.recvfrom(_DATAGRAM_BYTES_MAX)
+                if is_trusted_sender(Address(*sender)) and (response := respond(request)):
+                    await sock.sendto(response, sender)
 
     async def copy(self, source: Stream, sink: Stream, count: Callable[[int], None]) -> CopyResult:
         """Copy between the sockets directly, and chunk by chunk while a disturbance affects one of the streams."""

@@ -54,6 +54,13 @@ def find_socket(dialler: Address, listener: Address) -> OpenSocket | None:
     return found if found is not None and found.inode else None
 
 
+def is_trusted_sender(sender: Address) -> bool:
+    """Report whether only trusted users can receive the response to a datagram."""
+    rows = map(str.split, Path("/proc/net/udp").read_text(encoding="ascii").splitlines())
+    local = (_encode(sender), f"00000000:{sender.port:04X}")
+    return {OpenSocket(int(row[7]), int(row[9])).is_trusted for row in rows if row[1] in local} == {True}
+
+
 def _query_kernel(dialler: Address, listener: Address) -> OpenSocket:
     """As `find_socket`, through sock_diag(7). Raises OSError: ENOENT for an unknown socket."""
     ends = struct.pack(">HH", dialler.port, listener.port)
@@ -89,7 +96,7 @@ class NodeFinder:
     """Finds the nodes of external programs by their sockets. `disks`: the directory of all disks."""
 
     def __init__(self, disks: Path, *, proc: Path = Path("/proc")) -> None:
-        self._disks, self._proc = disks.resolve(), proc
+        self._disks, self._proc = disks, proc
         self._known: list[Path] = []
         """The directories in ``/proc`` of the known external programs of this run."""
 
@@ -109,7 +116,7 @@ class NodeFinder:
         if process.name.isdecimal():
             with suppress(OSError):  # it has ended, or belongs to another user
                 directory = (process / "cwd").readlink()
-                if directory.parent.parent == self._disks:
+                if directory.parent.parent == self._disks.resolve():
                     return directory.parent.name
         return None
 

@@ -13,61 +13,21 @@ programs do not call the C library).
 
 from __future__ import annotations
 
-import ctypes
 import errno
-import fcntl
 import heapq
 import os
-import platform
 import select
 import signal
 import socket
-import struct
 import time
 import traceback
-from typing import NamedTuple, NoReturn
+from typing import NoReturn
 
+from ha.world.real import seccomp
 from ha.world.real.disk import DiskFaults
 from ha.world.real.disturbances import ProcessDisturbances
 from ha.world.real.lifeline import die_with_parent, set_process_title
 from ha.world.real.zygote import protocol
-
-
-class _Architecture(NamedTuple):
-    """Numbers of system calls, and the value of ``seccomp_data.arch``."""
-
-    audit: int
-    seccomp: int
-    fsync: int
-    fdatasync: int
-
-
-_ARCHITECTURES = {
-    "x86_64": _Architecture(audit=0xC000003E, seccomp=317, fsync=74, fdatasync=75),
-    "aarch64": _Architecture(audit=0xC00000B7, seccomp=277, fsync=82, fdatasync=83),
-}
-_PR_SET_NO_NEW_PRIVS = 38
-_SET_MODE_FILTER = 1
-_NEW_LISTENER = 1 << 3
-_WAIT_KILLABLE_RECV = 1 << 5
-"""Signals do not interrupt a suspended call. Since Linux 5.19; before, an interrupted call is suspended again."""
-_ALLOW, _NOTIFY = 0x7FFF0000, 0x7FC00000
-
-# struct seccomp_notif: id, pid, flags and seccomp_data. struct seccomp_notif_resp: id, val, error, flags.
-_NOTIFICATION = struct.Struct("=QII64x")
-_RESPONSE = struct.Struct("=QqiI")
-_RECEIVE = 3 << 30 | _NOTIFICATION.size << 16 | ord("!") << 8
-_SEND = 3 << 30 | _RESPONSE.size << 16 | ord("!") << 8 | 1
-_CONTINUE = 1
-"""Flag of a response: execute the system call."""
-
-_libc = ctypes.CDLL(None, use_errno=True)
-
-
-class _Program(ctypes.Structure):
-    """``struct sock_fprog``."""
-
-    _fields_ = [("length", ctypes.c_ushort), ("instructions", ctypes.c_char_p)]
 
 
 def intercept_syncs(zygote: socket.socket, disturbances: ProcessDisturbances, faults: DiskFaults) -> None:
@@ -76,7 +36,7 @@ def intercept_syncs(zygote: socket.socket, disturbances: ProcessDisturbances, fa
     `zygote` is the connection of this process, which the helper takes over. Raises OSError if the kernel does not
     support it.
     """
-    parent, notifications = os.getpid(), _install_filter()
+    parent, notifications = os.getpid(), seccomp.intercept("fsync", "fdatasync")
     if os.fork() == 0:
         try:
             die_with_parent(parent)
@@ -86,33 +46,6 @@ def intercept_syncs(zygote: socket.socket, disturbances: ProcessDisturbances, fa
         finally:
             os._exit(1)
     os.close(notifications)
-
-
-def _install_filter() -> int:
-    """Make the kernel notify of syncs. Returns the file descriptor of the notifications. Raises OSError."""
-    machine = _ARCHITECTURES.get(platform.machine())
-    if machine is None:
-        raise OSError(errno.ENOSYS, f"no system call numbers for {platform.machine()}")
-    filter_ = b"".join(
-        struct.pack("=HBBI", code, if_true, if_false, value)
-        for code, if_true, if_false, value in (
-            (0x20, 0, 0, 4),  # load seccomp_data.arch
-            (0x15, 0, 4, machine.audit),  # equal, else allow
-            (0x20, 0, 0, 0),  # load seccomp_data.nr
-            (0x15, 1, 0, machine.fsync),
-            (0x15, 0, 1, machine.fdatasync),
-            (0x06, 0, 0, _NOTIFY),
-            (0x06, 0, 0, _ALLOW),
-        )
-    )
-    program = _Program(len(filter_) // 8, filter_)
-    _libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    for flags in (_NEW_LISTENER | _WAIT_KILLABLE_RECV, _NEW_LISTENER):
-        fd = _libc.syscall(machine.seccomp, _SET_MODE_FILTER, flags, ctypes.byref(program))
-        if fd >= 0:
-            return int(fd)
-    number = ctypes.get_errno()
-    raise OSError(number, f"seccomp(2): {os.strerror(number)}")
 
 
 class _Helper:
@@ -156,24 +89,13 @@ class _Helper:
             os.closerange(first, last)
 
     def _receive(self) -> None:
-        notification = bytearray(_NOTIFICATION.size)
-        if self._ioctl(_RECEIVE, notification):
-            number, _, _ = _NOTIFICATION.unpack(notification)
-            heapq.heappush(self._delayed, (time.monotonic() + self._faults.sync_delay_s(), number))
+        if call := seccomp.receive(self._notifications):
+            heapq.heappush(self._delayed, (time.monotonic() + self._faults.sync_delay_s(), call.id))
 
     def _answer(self, number: int) -> None:
         try:
             self._faults.before_write(grows=False)
         except OSError as error:
-            response = _RESPONSE.pack(number, 0, -(error.errno or errno.EIO), 0)
+            seccomp.respond(self._notifications, number, error.errno or errno.EIO)
         else:
-            response = _RESPONSE.pack(number, 0, 0, _CONTINUE)
-        self._ioctl(_SEND, bytearray(response))
-
-    def _ioctl(self, request: int, buffer: bytearray) -> bool:
-        """Returns False when a signal interrupted the system call, or its thread ended."""
-        try:
-            fcntl.ioctl(self._notifications, request, buffer, True)
-        except FileNotFoundError:
-            return False
-        return True
+            seccomp.respond(self._notifications, number)

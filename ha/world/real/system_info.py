@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import platform
 import uuid
+from functools import cache
 from pathlib import Path
 
 from ha.world import SystemInfo
@@ -13,6 +14,7 @@ _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 """Go's names, where they differ from the kernel's."""
 
 
+@cache
 def read_system_info(node: str) -> SystemInfo:
     """Return what the operating system reports about the machine.
 

@@ -1,8 +1,9 @@
 """The real world from outside: nodes as process groups on loopback, forked by the zygote.
 
 `open_world` starts the zygote with exec. Forking the caller would not be safe, since the caller runs trio and may have
-threads. It costs one start of Python with all imports. All information about processes comes from the zygote. This side
-only sends requests, and checks at the end that no process is left.
+threads. It costs one start of Python with all imports, unless the caller has forked a zygote before it started trio.
+All information about processes comes from the zygote. This side only sends requests, and checks at the end that no
+process is left.
 
 Guarantees:
 
@@ -24,6 +25,7 @@ import shutil
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
+from importlib import import_module
 from pathlib import Path
 from typing import Literal
 
@@ -188,6 +190,7 @@ class RealWorld:
     async def start(self) -> None:
         """Send the setup and wait for the imports. Raises WorldLostError, or ValueError when an import fails."""
         await self._zygote.send(self._setup)
+        import_module("ha.world.real.authority")  # for `authority`, while the zygote is busy with its own imports
         await self._zygote.wait_ready()
 
     async def watch(self, body: trio.CancelScope) -> None:
@@ -211,6 +214,7 @@ async def open_world(
     preload: Sequence[str] = (),
     seed: int = 0,
     path: Sequence[str] = (),
+    zygote: ZygoteProcess | None = None,
 ) -> AsyncIterator[RealWorld]:
     """Open a world. All nodes are down. Leaving the context kills all processes.
 
@@ -229,7 +233,7 @@ async def open_world(
             seed=seed,
             preload=list(preload),
         )
-        process = ZygoteProcess.spawn(directory, [*path, *(entry or str(Path.cwd()) for entry in sys.path)])
+        process = zygote or ZygoteProcess.spawn(directory, [*path, *(entry or str(Path.cwd()) for entry in sys.path)])
     except BaseException:
         subnet.release()
         raise

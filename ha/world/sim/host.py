@@ -11,9 +11,9 @@ import trio
 
 from ha.world import (
     Container,
+    ContainerSpec,
     Identity,
     Listener,
-    Mount,
     NoCommandsError,
     ProcessExit,
     ProcessInfo,
@@ -78,9 +78,6 @@ class SimHost:
 
     def secret_bytes(self, count: int) -> bytes:
         return self.random.randbytes(count)
-
-    def actual_port(self, port: int) -> int:
-        return port
 
     def wall_clock(self) -> float:
         return EPOCH_S + trio.current_time() + self._clock.offset_s
@@ -164,7 +161,7 @@ class SimProcesses:
         ]
         return b"".join(lines), len(self._world.logs)
 
-    def container(self, name: str, mounts: Sequence[Mount], files: Mapping[str, bytes]) -> Container:  # noqa: ARG002
+    def container(self, spec: ContainerSpec, files: Mapping[str, bytes]) -> Container:  # noqa: ARG002
         return SimContainer(files)
 
     def _check_attached(self) -> None:

@@ -205,6 +205,9 @@ class SimNetwork:
         self.wire.listeners[own] = listener = SimListener(self, own, verify)
         return listener
 
+    async def serve_datagrams(self, port: int, respond: Callable[[bytes], bytes]) -> None:  # noqa: ARG002  (no sender)
+        await trio.sleep_forever()
+
     async def copy(self, source: Stream, sink: Stream, count: Callable[[int], None]) -> CopyResult:
         return await copy_streams(source, sink, count)
 

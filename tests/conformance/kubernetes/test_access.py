@@ -223,7 +223,7 @@ async def test_a_user_grants_only_what_it_holds(api: Api) -> None:
     await ann.post(BINDINGS, binding("cluster-admin", "bob"))
 
 
-async def test_a_signing_request_names_its_user_and_needs_an_approver(api: Api) -> None:
+async def test_a_signing_request_names_its_user_and_needs_an_approver_and_a_signer(api: Api) -> None:
     kind = CERTIFICATE_SIGNING_REQUEST
     ann = await grant(api, rule("create", kind.plural, kind.group), rule("patch", "*/approval", kind.group))
     spec = {"request": "YQ==", "usages": ["client auth"], "signerName": "example.com/a", "username": "bob"}
@@ -232,6 +232,13 @@ async def test_a_signing_request_names_its_user_and_needs_an_approver(api: Api) 
     await ann.patch(kind.path(None, "a", "approval"), approval, expect=403)
     await grant(api, rule("approve", "signers", kind.group, resourceNames=["example.com/*"]))
     await ann.patch(kind.path(None, "a", "approval"), approval)
+    issued, status = {"status": {"certificate": "YQ=="}}, kind.path(None, "a", "status")
+    await ann.patch(kind.path(None, "a", "approval"), issued, expect=422)
+    await grant(api, rule("patch", "*/status", kind.group))
+    await ann.patch(status, issued, expect=403)
+    await grant(api, rule("sign", "signers", kind.group))
+    await ann.patch(status, issued)
+    await ann.patch(status, {"status": {"certificate": "Yg=="}}, expect=422)
 
 
 async def test_access_is_decided_without_the_store(api: Api) -> None:

@@ -202,3 +202,15 @@ async def test_rules_that_are_not_evaluated_cause_a_warning(api: Api) -> None:
     response = await api.request("POST", DEFINITIONS, body)
     assert response.status == 201
     assert "spec.versions[0]" in response.headers["warning"]
+
+
+async def test_a_deprecated_version_without_subresources(api: Api) -> None:
+    declared = definition()
+    declared["spec"]["versions"][0] |= {"deprecated": True, "subresources": {}}
+    await api.post(DEFINITIONS, declared)
+    await condition(api, NAME, "Established")
+    config = {**crontab("a"), "status": {"replicas": 3}}
+    await api.patch(f"{CRONTABS}/a?fieldManager=m", config, content_type="application/apply-patch+yaml", expect=201)
+    response = await api.request("GET", f"{CRONTABS}/a")
+    assert "deprecated" in response.headers["warning"]
+    assert orjson.loads(response.body)["status"] == {"replicas": 3}

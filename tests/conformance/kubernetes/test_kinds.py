@@ -15,12 +15,16 @@ from ha.kube.kinds import (
     INGRESS,
     LIMIT_RANGE,
     MUTATING_WEBHOOK_CONFIGURATION,
+    NAMESPACE,
     NETWORK_POLICY,
+    NODE,
     PERSISTENT_VOLUME,
     PERSISTENT_VOLUME_CLAIM,
+    POD,
     PRIORITY_CLASS,
     ROLE,
     ROLE_BINDING,
+    SECRET,
     STORAGE_CLASS,
     VALIDATING_WEBHOOK_CONFIGURATION,
     Kind,
@@ -75,6 +79,13 @@ async def test_missing_fields_get_their_default(api: Api, kind: Kind, path: str,
         (PERSISTENT_VOLUME, {"spec": {"capacity": {"storage": "1"}, "accessModes": ["ReadWriteOnce"]}}, "spec"),
         (PERSISTENT_VOLUME_CLAIM, {"spec": {"accessModes": ["Any"]}}, "spec.accessModes"),
         (STORAGE_CLASS, {}, "provisioner"),
+        (SECRET, {"type": "kubernetes.io/basic-auth"}, "data[username]"),
+        (POD, {"spec": {"dnsPolicy": "None"}}, "spec.dnsConfig"),
+        (
+            POD,
+            {"spec": {"volumes": [{"secret": {"items": [{"path": "../a"}]}}]}},
+            "spec.volumes[0].secret.items[0].path",
+        ),
         (
             VALIDATING_WEBHOOK_CONFIGURATION,
             {"webhooks": [{**WEBHOOK, "sideEffects": "Some"}]},
@@ -148,3 +159,26 @@ async def test_what_the_cluster_does_not_enforce_causes_a_warning(api: Api) -> N
     response = await api.request("POST", kind.path(), valid(kind))
     assert response.status == 201
     assert "webhook" in response.headers["warning"]
+    meta = {"name": "a", "labels": {"pod-security.kubernetes.io/enforce": "baseline"}}
+    assert "Pod Security" in (await api.request("POST", NAMESPACE.path(), {"metadata": meta})).headers["warning"]
+
+
+async def test_the_size_of_a_secret_is_that_of_its_decoded_data(api: Api) -> None:
+    for size_bytes, status in ((2**20 + 1, 422), (2**20, 201)):
+        await api.post(SECRET.path("default"), valid(SECRET) | {"stringData": {"a": "x" * size_bytes}}, expect=status)
+
+
+async def test_the_size_of_a_config_map_counts_bytes(api: Api) -> None:
+    too_large = {"metadata": {"name": "a"}, "data": {"a": "€" * 350_000}}
+    await api.post("/api/v1/namespaces/default/configmaps", too_large, expect=422)
+
+
+async def test_empty_fields_are_omitted(api: Api) -> None:
+    assert "data" not in await api.post(SECRET.path("default"), valid(SECRET) | {"data": {}})
+    assert (await api.post(NODE.path(), valid(NODE) | {"spec": {"taints": [], "unschedulable": False}}))["spec"] == {}
+
+
+async def test_the_deadline_of_a_pod_can_only_be_shortened(api: Api) -> None:
+    await api.post(POD.path("default"), valid(POD))
+    for deadline_s, status in ((9, 200), (8, 200), (9, 422)):
+        await api.patch(POD.path("default", "a"), {"spec": {"activeDeadlineSeconds": deadline_s}}, expect=status)

@@ -150,6 +150,10 @@ async def test_subresources_have_their_own_entry(api: Api) -> None:
     applied = await apply(api, {"status": {"readyReplicas": 1}, "spec": {"replicas": 9}}, "s", path=f"{path}/status")
     assert (applied["spec"]["replicas"], applied["status"]) == (2, {"replicas": 1, "readyReplicas": 1})
     assert owners(applied)["s Apply status"] == {"f:status": {"f:readyReplicas": {}}}
+    scale = {"spec": {"replicas": 3}}
+    await apply(api, scale, "h", path=f"{path}/scale", expect=409)
+    assert (await apply(api, scale, "h", path=f"{path}/scale", query="&force=true"))["spec"] == scale["spec"]
+    assert owners(await api.get(path))["h Apply scale"] == {"f:spec": {"f:replicas": {}}}
 
 
 async def test_repeated_apply_writes_nothing(api: Api) -> None:

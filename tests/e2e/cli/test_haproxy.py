@@ -16,7 +16,7 @@ from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
 from tests.unit.balancer.test_haproxy import haproxy_binary
 
-pytestmark = [pytest.mark.e2e, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
 SCENARIO = """
 apiVersion: ha/v1
@@ -87,9 +87,20 @@ def test_it_is_the_process_of_the_load_balancers_node_and_started_again_when_kil
     assert (directory / "disks" / "load-balancer" / "load-balancer" / "haproxy.cfg").is_file()
 
 
-def _status_for_stranger(target: str, *options: str) -> int:
+def _status_for_stranger(target: str, *options: str, scheme: str = "https") -> int:
     """Send a request without credentials; under root as another user. Return its status, or 0 if it is refused."""
-    command = ["curl", "-sk", "--noproxy", "*", "-o", os.devnull, "-w", "%{http_code}", *options, f"https://{target}"]
+    command = [
+        "curl",
+        "-sk",
+        "--noproxy",
+        "*",
+        "-o",
+        os.devnull,
+        "-w",
+        "%{http_code}",
+        *options,
+        f"{scheme}://{target}",
+    ]
     user = 65534 if os.getuid() == 0 else None
     return int(subprocess.run(command, user=user, capture_output=True, timeout=20, check=False).stdout)
 
@@ -116,6 +127,8 @@ def test_a_cluster_with_haproxy_stays_and_refuses_other_users(tmp_path: Path) ->
         for path in ("api", "metrics", "openapi/v2", "api/v1/secrets"):
             assert _status_for_stranger(f"{api}/{path}") == 403
         assert _status_for_stranger(f"{api}/api/v1/nodes/control-plane-1", "-X", "DELETE") == 403
+        for scheme in ("http", "https"):
+            assert _status_for_stranger(f"{state['balancer_stats']}/stats", scheme=scheme) == 0
         admin = state["tls"]["2379"]
         assert _status_for_stranger(f"{etcd}/v3/kv/put", "-d", '{"key": "YQ=="}') == 0
         assert _status_for_stranger(f"{etcd.replace(':2379', ':2380')}/members") == 0

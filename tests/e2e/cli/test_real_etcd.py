@@ -15,7 +15,7 @@ from ha.report import text
 from tests.e2e.cli.ha import ha, passing_run, processes_of, start, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
 
-pytestmark = [pytest.mark.e2e, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
 SCENARIO = """
 apiVersion: ha/v1

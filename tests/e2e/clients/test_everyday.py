@@ -15,6 +15,7 @@ import pytest
 from tests.e2e.cli.ha import COMMAND
 from tests.e2e.clients.conftest import RECENT, require, running_cluster
 from tests.e2e.clients.test_python_clients import run_program
+from tests.e2e.clients.test_strangers import assert_every_port_refuses_other_users
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
 
@@ -23,8 +24,7 @@ HELM = """
 helm create chart => Creating
 sed -i '/httpGet:/i\\  periodSeconds: 1' chart/values.yaml =>
 helm install app chart --wait => deployed
-# As in Kubernetes, kube-proxy may forward to a ready Pod up to a second later.
-helm test app =~ Succeeded
+helm test app => Succeeded
 helm upgrade app chart --set replicaCount=2 => REVISION: 2
 helm rollback app 1 => success
 helm uninstall app => uninstalled
@@ -79,6 +79,8 @@ def test_clients_work_while_the_node_of_the_etcd_leader_is_down(name: str, custo
             assert "control-plane" in fault.stdout.readline()
             run_script(main + HELM, RECENT / "kubectl", kubeconfig, name, tmp_path)
             run_program("official", kubeconfig, name, custom)
+            if os.getuid() == 0:  # this cluster has a load balancer, unlike the shared one
+                assert_every_port_refuses_other_users(kubeconfig)
             assert fault.poll() is None, "the node is still down"
         finally:
             fault.send_signal(signal.SIGINT)

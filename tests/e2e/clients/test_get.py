@@ -34,7 +34,7 @@ def test_nodes(kubectl: Client) -> None:
     header, row = _table(kubectl("get", "nodes"))
     assert header == ["NAME", "STATUS", "ROLES", "AGE", "VERSION"]
     assert row[:3] == ["control-plane-1", "Ready", "control-plane"]
-    assert re.fullmatch(r"\d+(s|m\d+s)", row[3])
+    assert re.fullmatch(r"\d+(s|m|m\d+s)", row[3])
     assert row[4].startswith("v1.")
     header, row = _table(kubectl("get", "nodes", "-o", "wide"))
     assert header[5:] == ["INTERNAL-IP", "EXTERNAL-IP", "OS-IMAGE", "KERNEL-VERSION", "CONTAINER-RUNTIME"]

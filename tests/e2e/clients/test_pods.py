@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import json
-import os
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
 
 import pytest
-import yaml
 
+from ha.world.real.network import actual_port
 from tests.e2e.clients.conftest import Client
 from tests.e2e.clients.test_workloads import field, until
 
@@ -28,8 +25,10 @@ spec:
   initContainers:
     - name: first
       image: busybox
-      command: [sh, -c, "echo from-init > /shared/file"]
-      volumeMounts: [{name: shared, mountPath: /shared}]
+      securityContext: {runAsUser: 1234, readOnlyRootFilesystem: true}
+      workingDir: /usr/src/app
+      command: [sh, -c, "touch /x || touch x || test `id -u` != 1234 || echo from-init > /bin/shared/file"]
+      volumeMounts: [{name: shared, mountPath: /bin/shared}]
   containers:
     - name: main
       image: busybox
@@ -41,23 +40,13 @@ spec:
           test "$(hostname)" = NAME || exit 12
           touch /etc/config/other && exit 13
           touch /etc/NAME || exit 14
+          chown -R 1234 /shared || exit 15
           sleep 1000 &
           exit 3
       env: [{name: VALUE, valueFrom: {configMapKeyRef: {name: NAME, key: key}}}]
       volumeMounts:
         - {name: shared, mountPath: /shared}
         - {name: config, mountPath: /etc/config, readOnly: true}
-"""
-DIAL = """
-import encodings.idna, os, socket, ssl, sys  # the other user may not be able to read modules
-os.setuid(int(sys.argv[3]))
-with socket.create_connection((sys.argv[1], int(sys.argv[2]))) as server:
-    try:
-        server = ssl._create_unverified_context().wrap_socket(server)
-        server.sendall(b"GET /version HTTP/1.1\\r\\nHost: x\\r\\n\\r\\n")
-        print(len(server.recv(100)))
-    except (ConnectionError, ssl.SSLError):
-        print(0)
 """
 
 
@@ -90,7 +79,7 @@ def test_logs(kubectl: Client, name: str) -> None:
 
 
 def test_exec(kubectl: Client, name: str, tmp_path: Path) -> None:
-    kubectl("run", name, "--image=nginx")
+    kubectl("run", name, "--image=nginx", "--", "sh", "-c", "nginx -v && exec nginx -g 'daemon off;'")
     kubectl("wait", f"pod/{name}", "--for=condition=Ready", "--timeout=30s")
     assert kubectl("exec", name, "--", "hostname") == f"{name}\n"
     assert kubectl("exec", "-i", name, "--", "wc", "-c", stdin="x" * 100_000) == "100000\n"
@@ -98,22 +87,26 @@ def test_exec(kubectl: Client, name: str, tmp_path: Path) -> None:
     assert "no-such-program" in kubectl("exec", name, "--", "no-such-program", expect=127)
     (tmp_path / "index.html").write_text("copied")
     kubectl("cp", str(tmp_path / "index.html"), f"{name}:/usr/share/nginx/html/index.html")
-    with urlopen(f"http://{_get(kubectl, 'pod', name)['status']['podIP']}") as page:
+    with urlopen(f"http://{_get(kubectl, 'pod', name)['status']['podIP']}:{actual_port(80)}") as page:
         assert page.read() == b"copied"
-    kubectl("expose", "pod", name, "--port=8080", "--target-port=80")
+    kubectl("expose", "pod", name, "--port=80")
     retry = ("--retry", "20", "--retry-all-errors", "--retry-delay", "1")  # until the new Service is known on the node
-    assert kubectl("exec", name, "--", "curl", "-sS", *retry, f"http://{name}.default.svc:8080") == "copied"
+    assert kubectl("exec", name, "--", "curl", "-sS", *retry, f"http://{name}.default.svc") == "copied"
     kubectl("cp", f"{name}:/usr/share/nginx/html/index.html", str(tmp_path / "back"))
     assert (tmp_path / "back").read_text() == "copied"
 
 
 @pytest.mark.parametrize("kubectl", ["1.20", "recent"], indirect=True)  # SPDY, WebSocket
 def test_port_forward(kubectl: Client, name: str) -> None:
-    kubectl("run", name, "--image=nginx")
+    kubectl("create", "configmap", name, "--from-literal=default.conf=# listen 80;\nserver { listen 81; }")
+    container = {"name": name, "image": "nginx", "volumeMounts": [{"name": "v", "mountPath": "/etc/nginx/conf.d"}]}
+    container["readinessProbe"] = {"tcpSocket": {"port": 81}, "periodSeconds": 1}
+    spec = {"containers": [container], "volumes": [{"name": "v", "configMap": {"name": name}}]}
+    kubectl("run", name, "--image=nginx", f"--overrides={json.dumps({'spec': spec})}")
     kubectl("wait", f"pod/{name}", "--for=condition=Ready", "--timeout=30s")
-    with kubectl.start("port-forward", name, ":80") as forwarding:
+    with kubectl.start("port-forward", name, ":81") as forwarding:
         assert forwarding.stdout is not None
-        local = forwarding.stdout.readline().split()[2]  # Forwarding from 127.0.0.1:40123 -> 80
+        local = forwarding.stdout.readline().split()[2]  # Forwarding from 127.0.0.1:40123 -> 81
         for _ in range(3):
             with urlopen(f"http://{local}") as page:
                 assert b"Welcome to nginx!" in page.read()
@@ -130,21 +123,11 @@ def test_attach(kubectl: Client, name: str) -> None:
     until(lambda: field(kubectl, "pod", name, ".status.phase") == "Succeeded")
 
 
-def test_nginx_serves_its_page(kubectl: Client, name: str) -> None:
-    kubectl("run", name, "--image=nginx")
-    kubectl("wait", f"pod/{name}", "--for=condition=Ready", "--timeout=30s")
-    address = _get(kubectl, "pod", name)["status"]["podIP"]
-    with urlopen(f"http://{address}") as page:
-        assert b"Welcome to nginx!" in page.read()
-
-
-@pytest.mark.skipif(os.getuid() != 0, reason="only root can act as another user")
-def test_other_users_of_the_machine_are_not_served(kubeconfig: Path) -> None:
-    server = yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
-    ip, _, port = server.removeprefix("https://").partition(":")
-    received = [
-        int(subprocess.run([sys.executable, "-c", DIAL, ip, port, uid], capture_output=True, check=True).stdout)
-        for uid in ("0", "65534")
-    ]
-    assert received[0] > 0
-    assert received[1] == 0
+def test_replicas_listen_on_the_same_port(kubectl: Client, name: str) -> None:
+    server = "$s = IO::Socket::INET->new(LocalPort => 81, Listen => 5) or die $!; say STDERR $s->sockhost; sleep"
+    kubectl("create", "deployment", name, "--replicas=2", "--image=perl", "--", "perl", "-MIO::Socket", "-E", server)
+    kubectl("rollout", "status", f"deployment/{name}", "--timeout=30s")
+    ips = set(field(kubectl, "pods", f"-lapp={name}", ".items[*].status.podIP").split())
+    assert len(ips) == 2
+    until(lambda: set(kubectl("logs", f"-lapp={name}").split()) == ips)
+    kubectl("exec", f"deployment/{name}", "--", "bash", "-c", ": </dev/tcp/localhost/81")

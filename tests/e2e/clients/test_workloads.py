@@ -62,7 +62,8 @@ def test_a_job_completes(kubectl: Client, name: str) -> None:
 def test_a_replication_controller_is_scaled_and_leaves_orphans(kubectl: Client, name: str) -> None:
     kubectl("create", "-f", "-", stdin=manifest("ReplicationController", "v1", name, replicas=2, template=TEMPLATE))
     kubectl("scale", "rc", name, "--replicas=1")
-    kubectl("wait", "--for=condition=Ready", "pod", "-l", f"app={name}", "--timeout=60s")
+    status = "jsonpath={.status.observedGeneration} {.status.replicas} {.status.readyReplicas}"
+    until(lambda: kubectl("get", "rc", name, "-o", status) == "2 1 1")
     assert f"replicationcontroller/{name}" in kubectl("get", "all")
     kubectl("delete", "rc", name, "--cascade=orphan")
     assert kubectl("get", "pods", "-l", f"app={name}", "-o", "name")

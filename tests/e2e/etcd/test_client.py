@@ -5,6 +5,7 @@ Also failover between three real members of which some are paused or killed.
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 from collections.abc import AsyncIterator, Iterator
@@ -151,6 +152,8 @@ class RealCluster:
 
     def signal(self, name: str, number: signal.Signals) -> None:
         self._processes[name].send_signal(number)
+        if number == signal.SIGSTOP:  # threads can still answer a request until all of them have stopped
+            os.waitpid(self._processes[name].pid, os.WUNTRACED)
 
     def close(self) -> None:
         for process in self._processes.values():

@@ -57,9 +57,7 @@ def test_the_doctor_reports_the_version_of_a_program(tmp_path: Path) -> None:
     assert (finding.grade, finding.found) == ("ok", f"3.5.9, {path}")
 
 
-@pytest.mark.parametrize(
-    "output", ["HAProxy version 2.6.12-1+deb12u3 2026/01/01 - x", "HA-Proxy version 2.2.9 2021/02"]
-)
+@pytest.mark.parametrize("output", ["HAProxy version 2.6.12-1+deb12u3 2026/01/01 - x", "HAProxy version 2.4.9 2021/02"])
 def test_the_version_of_haproxy_is_recognized(tmp_path: Path, output: str) -> None:
     path = executable(tmp_path / "haproxy", output)
     assert find_haproxy(path) == ExternalProgram(path, output.split()[2])
@@ -78,7 +76,7 @@ def test_haproxy_is_found_in_sbin(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     [
         (find_etcd, "etcd Version: 3.3.25", "etcd 3.4 or newer"),
         (find_etcd, "HAProxy version 2.6", "etcd: {binary: PATH}"),
-        (find_haproxy, "HA-Proxy version 1.8.4-1", "HAProxy 2.2 or newer"),
+        (find_haproxy, "HA-Proxy version 1.8.4-1", "HAProxy 2.4 or newer"),
     ],
 )
 def test_an_old_or_wrong_program_is_rejected(tmp_path: Path, find, output: str, advice: str) -> None:

@@ -30,3 +30,9 @@ def test_command_imports_no_cluster_before_it_needs_one(module: str) -> None:
 @pytest.mark.parametrize("module", ["main", "validate", "schema"])
 def test_short_command_imports_neither_trio_nor_rich(module: str) -> None:
     assert not {"trio", "rich"} & _imported(f"import ha.cli.{module}")
+
+
+def test_zygote_loads_cryptography_only_on_demand() -> None:
+    preload = "from ha.world.real.zygote.server import _preload; _preload(['ha.raft'])"
+    assert "cryptography" not in _imported(preload)
+    assert "cryptography" in _imported(f"{preload}; import ha.world.real.authority")

@@ -178,5 +178,5 @@ async def test_nothing_is_written_without_a_change(cluster: Cluster) -> None:
     await expose(cluster)
     await trio.sleep(5)
     before = [(await node_of(cluster, "n1"))["metadata"], await cluster.find(SERVICE, "web")]
-    await trio.sleep(250)
+    await trio.sleep(130)  # longer than any watch
     assert [(await node_of(cluster, "n1"))["metadata"], await cluster.find(SERVICE, "web")] == before

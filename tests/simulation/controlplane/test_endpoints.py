@@ -118,3 +118,10 @@ async def test_the_endpoints_of_a_service_without_selector_do_not_change(cluster
     found = await cluster.find(ENDPOINTS, "db")
     assert found is not None
     assert found["subsets"][0]["addresses"][0]["ip"] == "192.0.2.1"
+
+
+async def test_an_external_name_has_no_endpoints(cluster: Cluster) -> None:
+    spec = {"type": "ExternalName", "externalName": "example.com", "selector": {"app": "web"}}
+    await cluster.client.create(SERVICE, {"metadata": {"name": "alias", "namespace": "default"}, "spec": spec})
+    await trio.sleep(1)
+    assert (await cluster.find(ENDPOINTS, "alias"), await slices(cluster, "alias")) == (None, [])

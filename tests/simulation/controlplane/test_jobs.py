@@ -8,8 +8,8 @@ import pytest
 import trio
 
 from ha.kube.conditions import condition
-from ha.kube.kinds import CRON_JOB, JOB, POD, Object
-from ha.kube.meta import parse_time
+from ha.kube.kinds import CRON_JOB, EVENT, JOB, POD, Object
+from ha.kube.meta import owner_reference, parse_time
 from tests.simulation.controlplane.cluster import Cluster
 
 
@@ -124,8 +124,8 @@ async def test_an_indexed_job_completes_each_index_once(cluster: Cluster) -> Non
     assert (await until_finished(cluster, "Complete"))["status"]["completedIndexes"] == "0-3"
 
 
-@pytest.mark.parametrize(("policy", "left"), [("Background", 0), ("Foreground", 0), ("Orphan", 2)])
-async def test_the_pods_of_a_deleted_job_lose_their_finalizer(cluster: Cluster, policy: str, left: int) -> None:
+@pytest.mark.parametrize(("policy", "left"), [("Background", 0), ("Foreground", 0), (None, 2)])
+async def test_the_pods_of_a_deleted_job_lose_their_finalizer(cluster: Cluster, policy: str | None, left: int) -> None:
     await cluster.client.create(JOB, job(parallelism=2, completions=2))
     await trio.sleep(1)
     await cluster.client.delete(JOB, "task", "default", propagation_policy=policy)
@@ -173,6 +173,24 @@ async def test_the_failure_policy_ends_the_job_or_ignores_the_failure(cluster: C
     assert ended["status"]["failed"] == 1
 
 
+async def test_an_index_fails_at_its_limit_even_if_its_pods_are_deleted(cluster: Cluster) -> None:
+    await cluster.client.create(JOB, job(completionMode="Indexed", completions=2, backoffLimitPerIndex=1))
+    (first,) = await end(cluster, "Failed", 1)
+    await cluster.client.delete(POD, first, "default")
+    await end(cluster, "Succeeded", 1)  # index 1 does not wait for index 0
+    await end(cluster, "Failed", 1)
+    status = (await until_finished(cluster, "Failed"))["status"]
+    assert (status["failedIndexes"], status["completedIndexes"], status["failed"]) == ("0", "1", 2)
+
+
+async def test_a_success_policy_ends_a_job_early(cluster: Cluster) -> None:
+    policy = {"rules": [{"succeededIndexes": "1-3", "succeededCount": 1}]}
+    await cluster.client.create(JOB, job(completionMode="Indexed", completions=4, successPolicy=policy))
+    for _ in range(2):
+        await end(cluster, "Succeeded", 1)
+    assert (await until_finished(cluster, "Complete"))["status"]["completedIndexes"] == "0,1"
+
+
 async def has_active(cluster: Cluster) -> bool:
     return any(p["status"]["phase"] == "Pending" for p in await cluster.pods())
 
@@ -200,5 +218,17 @@ async def test_finished_jobs_of_a_cron_job_are_kept_up_to_its_limit(cluster: Clu
         assert await jobs_of(cluster, 290, "Forbid", successfulJobsHistoryLimit=2) == [(3, True), (4, True)]
         nursery.cancel_scope.cancel()
     await cluster.client.patch(CRON_JOB, "task", "default", {"spec": {"suspend": True}})
-    await trio.sleep(180)
+    await trio.sleep(65)
     assert len(await cluster.list(JOB, "default")) == 2
+
+
+async def test_an_impossible_schedule_is_reported_and_jobs_end_with_their_cron_job(cluster: Cluster) -> None:
+    assert await jobs_of(cluster, 2, "Allow", schedule="0 0 30 2 *") == []
+    assert "InvalidSchedule" in {event["reason"] for event in await cluster.list(EVENT)}
+    owned = job()
+    owned["metadata"]["ownerReferences"] = [owner_reference(await cluster.find(CRON_JOB, "task"), CRON_JOB)]
+    await cluster.client.create(JOB, owned)
+    await cluster.until(lambda: has_active(cluster), 5)
+    await cluster.client.delete(CRON_JOB, "task", "default")
+    await trio.sleep(3)
+    assert await cluster.pods(active=False) == []

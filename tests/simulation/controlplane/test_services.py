@@ -116,5 +116,5 @@ async def test_services_work_without_the_control_plane(stacked: StackedCluster) 
     pods = await active_pods(stacked)
     for node in [*stacked.plan.role("control-plane"), "load-balancer"]:
         await stacked.world.power_off(node)
-    await trio.sleep(300)
+    await trio.sleep(130)  # longer than any watch
     assert await responses(stacked, "worker-1") == await responses(stacked, "worker-2") == pods

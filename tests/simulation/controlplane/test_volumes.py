@@ -114,7 +114,7 @@ async def test_each_pod_of_a_stateful_set_returns_to_its_data(cluster: Cluster) 
     await cluster.world.power_off(placed["web-1"])
     await trio.sleep(120)
     await cluster.client.delete(POD, "web-1", "default", grace_period_s=0)
-    await trio.sleep(60)
+    await trio.sleep(15)
     assert await cluster.nodes_of_pods() == {**placed, "web-1": ""}
     waiting = await cluster.find(POD, "web-1")
     assert "2 node(s) had volume node affinity conflict" in (condition(waiting, "PodScheduled") or {})["message"]
@@ -248,3 +248,15 @@ async def test_a_claim_of_a_missing_class_is_reported(cluster: Cluster) -> None:
     await cluster.client.create(PERSISTENT_VOLUME_CLAIM, claim("data", storageClassName="fast"))
     await trio.sleep(5)
     assert "ProvisioningFailed" in await reasons(cluster)
+
+
+async def test_an_ephemeral_volume_has_its_own_claim_for_the_life_of_its_pod(cluster: Cluster) -> None:
+    await cluster.client.create(PERSISTENT_VOLUME_CLAIM, claim("a-data"))
+    volumes = [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": CLAIM_SPEC}}}]
+    await cluster.client.create(POD, pod("a", **mounting("") | {"volumes": volumes}))
+    await trio.sleep(3)
+    assert condition_status(await cluster.find(POD, "a"), "PodScheduled") == "False", "the claim has another purpose"
+    await cluster.client.delete(PERSISTENT_VOLUME_CLAIM, "a-data", "default")
+    await until_ready(cluster, "a")
+    await cluster.client.delete(POD, "a", "default", propagation_policy="Foreground")
+    await until_phases(cluster, PERSISTENT_VOLUME, {})

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import get_args
 
 import msgspec
 import pytest
 
-from ha.bench import Measure, Measured, Session, row, runner
+from ha.bench import Measure, Measured, Session, row
 from ha.bench.measure import InterruptedBenchmarkError
 from ha.bench.runner import MEASURES, bench
 from ha.experiment import environment
@@ -33,6 +34,7 @@ class Listener:
 def test_every_measure_of_the_file_format_is_implemented() -> None:
     in_ha_compare = {"comparison"}
     assert {*MEASURES, *in_ha_compare} == set(get_args(MeasureName)) == set(specs.MEASURES)
+    assert all(isinstance(resolve_name(name), Measure) for name in MEASURES.values())
 
 
 # ---- rows
@@ -92,7 +94,7 @@ def measured(monkeypatch: pytest.MonkeyPatch) -> list[tuple[int, str]]:
         return Measured(rows=[row(case, "s", session.figures(case)) for case in session.measured])
 
     fake = Measure(reference="none", figures=float, cases=lambda _: ["a", "b"], run=run, summarize=summarize)
-    monkeypatch.setitem(runner.MEASURES, "memory", fake)
+    monkeypatch.setattr("ha.bench.memory.MEASURE", fake)
     return steps
 
 

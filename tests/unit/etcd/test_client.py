@@ -16,7 +16,7 @@ from ha.etcd.client import EtcdClient
 from ha.etcd.errors import CompactedError, EtcdError, EtcdTimeoutError, EtcdUnavailableError
 from ha.etcd.wire import PROGRESS_HEADER, encode_error, encode_stream_error
 from ha.http import Request, Response, Send, StreamingResponse
-from ha.world import Address
+from ha.world import Address, Stream
 from tests.fakes.world import FakeWorld
 
 TIMEOUT_S = 4.0
@@ -104,6 +104,32 @@ async def test_client_tries_the_next_member_if_one_refuses_connections(
     assert await client.put(b"k", b"v") == 5
     assert await client.put(b"k", b"v") == 5
     assert members.elapsed_s < ATTEMPT_S
+
+
+async def test_attempts_get_longer_if_all_connections_are_slow(autojump_clock: trio.abc.Clock) -> None:
+    async with FakeWorld(seed=3) as world, trio.open_nursery() as nursery:
+
+        class SlowHandshakes:
+            async def dial(self, address: Address) -> Stream:
+                await trio.sleep(1.1 * ATTEMPT_S)
+                return await world.host("client").net.dial(address)
+
+        members = FakeMembers(world, nursery)
+        await members.add(a=respond_ok, b=respond_ok, c=respond_ok)
+        assert await EtcdClient(SlowHandshakes(), members.addresses, timeout_s=TIMEOUT_S).put(b"k", b"v") == 5
+        nursery.cancel_scope.cancel()
+
+
+async def test_attempts_get_longer_if_all_reads_are_slow(members: FakeMembers, autojump_clock: trio.abc.Clock) -> None:
+    async def ask_distant_leader(request: Request) -> Response:
+        await trio.sleep(0 if request.path == "/version" else 2 * ATTEMPT_S)
+        return ok()
+
+    await members.add(a=ask_distant_leader, b=ask_distant_leader, c=ask_distant_leader)
+    client = members.client("a", "b", "c")
+    with pytest.raises(EtcdTimeoutError):
+        await client.range(b"k")
+    assert (await client.range(b"k")).revision == 5
 
 
 async def test_write_is_retried_if_a_member_has_no_leader(members: FakeMembers, autojump_clock: trio.abc.Clock) -> None:

@@ -1,10 +1,15 @@
-"""The command line of the real etcd."""
+"""The command line and the start of the real etcd."""
 
 from __future__ import annotations
 
 import msgspec
+import pytest
+import trio
 
+from ha import http
 from ha.etcd import real_etcd
+from tests.fakes.world import FakeWorld
+from tests.unit.etcd.test_client import respond_ok
 
 CONFIG = real_etcd.Config(
     binary="/opt/etcd",
@@ -43,3 +48,26 @@ def test_timings_are_converted_to_milliseconds() -> None:
     assert {"--heartbeat-interval=10", "--election-timeout=100", "--snapshot-count=500", "--data-dir=data"} < set(flags)
     slow = msgspec.structs.replace(CONFIG, heartbeat_s=0.029, election_s=1.0)
     assert {"--heartbeat-interval=29", "--election-timeout=1000"} < set(real_etcd.arguments(slow))
+
+
+@pytest.mark.parametrize(("is_new", "serves_s", "starts_s"), [(True, 0.2, 0.2), (True, 60, 1), (False, 60, 0)])
+async def test_only_a_new_member_waits_for_the_previous_one(
+    autojump_clock: trio.abc.Clock, *, is_new: bool, serves_s: float, starts_s: float
+) -> None:
+    async with FakeWorld(seed=1) as world, trio.open_nursery() as nursery:
+
+        async def previous_member() -> None:
+            await trio.sleep(0.1)
+            listener = await world.host("a").net.listen(2380)
+            await trio.sleep_until(serves_s)
+            await http.serve(listener, respond_ok)
+
+        nursery.start_soon(previous_member)
+        host = world.host("b")
+        if not is_new:
+            host.disk.open("data/member")
+        config = msgspec.structs.replace(CONFIG, members={node: f"{world.address(node)}:2380" for node in "ab"})
+        with pytest.raises(AssertionError, match=CONFIG.binary):  # a simulation cannot execute it
+            await real_etcd.serve(host, config)
+        assert trio.current_time() == pytest.approx(starts_s, abs=0.03)
+        nursery.cancel_scope.cancel()

@@ -34,7 +34,7 @@ from ha.controlplane.apiserver.routing import Route
 from ha.http import Request
 from ha.kube import errors
 from ha.kube.component_access import ADMINISTRATORS
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Cause
 from ha.kube.kinds import CERTIFICATE_SIGNING_REQUEST, NAMESPACE, POD, ROLE, TOKEN_REVIEW, Object
 from ha.kube.meta import name_of
 from ha.kube.selectors import SelectorError, parse_fields
@@ -141,7 +141,7 @@ class AccessControl:
 
         def admit(new: Object | None, old: Object | None) -> None:
             if kind is CERTIFICATE_SIGNING_REQUEST and new is not None:
-                self._admit_signing_request(user, new, old)
+                self._admit_signing_request(route, new, old)
             if ADMINISTRATORS in user.groups:
                 return
             if old is None and request.method != "POST":  # an update or an apply creates the object
@@ -155,16 +155,26 @@ class AccessControl:
 
         return admit
 
-    def _admit_signing_request(self, user: User, new: Object, old: Object | None) -> None:
-        """Record who requests a certificate. An approval needs the verb ``approve`` on the signer."""
-        kind, signer = CERTIFICATE_SIGNING_REQUEST, new["spec"]["signerName"]
+    def _admit_signing_request(self, route: Route, new: Object, old: Object | None) -> None:
+        """Record who requests a certificate. Only an approver decides, and only a signer sets the certificate."""
         if old is None:
-            new["spec"] |= msgspec.json.decode(msgspec.json.encode(user))
-        elif _decisions(new) != _decisions(old):
-            names = (signer, f"{signer.partition('/')[0]}/*")
-            if not any(self.find_reason(user, Attributes("approve", kind.group, "signers", name=n)) for n in names):
-                why = f'user not permitted to approve requests with signerName "{signer}"'
-                raise errors.forbidden(kind, name_of(new), why)
+            new["spec"] |= msgspec.json.decode(msgspec.json.encode(route.user))
+            return
+        if _decisions(new) != _decisions(old):
+            self._require_for_signer(route, "approve", new)
+        issued = old.get("status", {}).get("certificate", "")
+        if new.get("status", {}).get("certificate", "") != issued:
+            if issued or route.subresource != "status":
+                why = f"updates may not {'modify existing' if issued else 'set'} certificate content"
+                raise errors.invalid(route.kind, name_of(new), [Cause.forbidden("status.certificate", why)])
+            self._require_for_signer(route, "sign", new)
+
+    def _require_for_signer(self, route: Route, verb: str, signing_request: Object) -> None:
+        kind, signer = route.kind, signing_request["spec"]["signerName"]
+        names = (signer, f"{signer.partition('/')[0]}/*")
+        if not any(self.find_reason(route.user, Attributes(verb, kind.group, "signers", name=n)) for n in names):
+            why = f'user not permitted to {verb} requests with signerName "{signer}"'
+            raise errors.forbidden(kind, name_of(signing_request), why)
 
 
 def _decisions(signing_request: Object) -> list[Object]:

@@ -19,7 +19,7 @@ from ha.controlplane.apiserver.cache import NODE_NAME, ResourceCache
 from ha.kube import errors
 from ha.kube.kinds import LEASE, NODE, PERSISTENT_VOLUME, POD, Kind, Object
 from ha.kube.meta import labels_of, name_of
-from ha.kube.volumes import DATA_PROTECTION
+from ha.kube.volumes import DATA_PROTECTION, claim_names
 
 _TOKENS = "serviceaccounts/token"
 _RESTRICTED_LABELS = ".node-restriction.kubernetes.io"
@@ -28,7 +28,6 @@ _REFERENCES = {
     "configMapKeyRef": "configmaps",
     "configMapRef": "configmaps",
     "imagePullSecrets": "secrets",
-    "persistentVolumeClaim": "persistentvolumeclaims",
     "secret": "secrets",
     "secretKeyRef": "secrets",
     "secretRef": "secrets",
@@ -57,13 +56,14 @@ def _references(pod: Object) -> Iterator[tuple[str, str]]:
     """Yield resource and name of everything that the kubelet needs for a Pod."""
     if account := pod["spec"].get("serviceAccountName"):
         yield _TOKENS, account
+    yield from (("persistentvolumeclaims", name) for name in claim_names(pod))
     pending: list[tuple[str, object]] = list(pod["spec"].items())
     while pending:
         field, value = pending.pop()
         if isinstance(value, list):
             pending += ((field, item) for item in value)
         elif isinstance(value, dict) and field in _REFERENCES:
-            yield _REFERENCES[field], value.get("name") or value.get("secretName") or value.get("claimName", "")
+            yield _REFERENCES[field], value.get("name") or value.get("secretName", "")
         elif isinstance(value, dict):
             pending += value.items()
 

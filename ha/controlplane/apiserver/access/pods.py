@@ -26,13 +26,15 @@ def add_credentials(pod: Object, account: Object | None) -> None:
         why = f'error looking up service account {namespace}/{name}: serviceaccount "{name}" not found'
         raise errors.forbidden(POD, pod_name, why)
     spec["serviceAccountName"] = spec["serviceAccount"] = name
+    if secrets := [secret for secret in (account or {}).get("imagePullSecrets", ()) if secret.get("name")]:
+        spec.setdefault("imagePullSecrets", secrets)
     if spec.get("automountServiceAccountToken", (account or {}).get("automountServiceAccountToken", True)):
         _mount(pod)
 
 
 def keep_credentials(new: Object, old: Object) -> None:
     """Keep the fields from `add_credentials` in an update, so that a Pod can be replaced by its original manifest."""
-    for field in ("serviceAccountName", "serviceAccount"):
+    for field in ("serviceAccountName", "serviceAccount", "imagePullSecrets"):
         if field in old["spec"]:
             new["spec"].setdefault(field, old["spec"][field])
     if _has_volume(old) and not _has_volume(new):

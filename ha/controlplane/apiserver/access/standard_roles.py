@@ -103,9 +103,11 @@ _RULES = {
     ],
     "system:kube-controller-manager": [
         *_allow(f"{_READ} {_UPDATE} delete deletecollection", "*.*"),  # it collects garbage of every kind
+        *_allow("sign", "signers.certificates.k8s.io"),
         *_allow(
             "create",
             "configmaps endpoints events persistentvolumeclaims persistentvolumes pods serviceaccounts",
+            "serviceaccounts/token",
             f"controllerrevisions.apps replicasets.apps jobs.batch {_SLICES} {_LEASES}",
         ),
     ],
@@ -120,6 +122,15 @@ _RULES = {
     "system:volume-scheduler": [
         *_allow(f"{_READ} {_UPDATE}", "persistentvolumes persistentvolumeclaims"),
         *_allow(_READ, "storageclasses.storage.k8s.io"),
+    ],
+    "system:kubelet-api-admin": [*_allow(_READ, "nodes"), *_allow("*", "nodes/log nodes/metrics nodes/proxy")],
+    "system:node": [*KUBELET_RULES, *_allow(_READ, "configmaps nodes persistentvolumeclaims pods secrets")],
+    "system:node-bootstrapper": _allow(f"create {_READ}", "certificatesigningrequests.certificates.k8s.io"),
+    "system:persistent-volume-provisioner": [
+        *_allow(_READ, "persistentvolumes persistentvolumeclaims storageclasses.storage.k8s.io"),
+        *_allow("create delete", "persistentvolumes"),
+        *_allow("update", "persistentvolumeclaims"),
+        *_RECORD_EVENTS,
     ],
     "system:node-proxier": _allow(_READ, "nodes services endpoints", _SLICES),
 }

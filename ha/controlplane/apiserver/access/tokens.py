@@ -22,13 +22,12 @@ from ha.kube import errors
 from ha.kube.errors import Cause
 from ha.kube.kinds import NODE, POD, SECRET, SERVICE_ACCOUNT, TOKEN_REQUEST, Kind, Object
 from ha.kube.meta import parse_time, timestamp, uid_of
-from ha.kube.tokens import LIFETIME_S, claims_of
+from ha.kube.tokens import LIFETIME_MAX_S, LIFETIME_S, claims_of
 
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 """Also the audience of tokens for the API."""
 _BINDABLE = {kind.kind: kind for kind in (NODE, POD, SECRET)}
 _LIFETIME_MIN_S = 600
-_LIFETIME_MAX_S = 2**32
 _DELETION_GRACE_S = 60
 """How long a token outlives the ``deletionTimestamp`` of an object that finalizers hold."""
 
@@ -51,7 +50,7 @@ class Tokens:
         """Return a TokenRequest with a token for a ServiceAccount. `user` requests it. Raises ApiError."""
         spec = {"expirationSeconds": LIFETIME_S, **spec, "audiences": spec.get("audiences") or [ISSUER]}
         lifetime_s, now_s = spec["expirationSeconds"], int(self._wall_clock())
-        if not _LIFETIME_MIN_S <= lifetime_s <= _LIFETIME_MAX_S:
+        if not _LIFETIME_MIN_S <= lifetime_s <= LIFETIME_MAX_S:
             limit = "less than 10 minutes" if lifetime_s < _LIFETIME_MIN_S else "larger than 2^32 seconds"
             cause = Cause.invalid("spec.expirationSeconds", lifetime_s, f"may not specify a duration {limit}")
             raise errors.invalid(TOKEN_REQUEST, "", [cause])

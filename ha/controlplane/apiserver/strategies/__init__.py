@@ -6,6 +6,7 @@ from ha.controlplane.apiserver.strategies.access import certificate_signing_requ
 from ha.controlplane.apiserver.strategies.batch import cron_jobs, jobs
 from ha.controlplane.apiserver.strategies.configuration import config_maps, secrets, service_accounts
 from ha.controlplane.apiserver.strategies.custom import custom_resource_definitions
+from ha.controlplane.apiserver.strategies.inactive import inactive_kinds
 from ha.controlplane.apiserver.strategies.limits import (
     horizontal_pod_autoscalers,
     limit_ranges,
@@ -81,5 +82,6 @@ def make_strategies(
         *role_bindings(),
         *webhook_configurations(),
         certificate_signing_requests(),
+        *inactive_kinds(),
     )
     return {s.kind: s for s in strategies}

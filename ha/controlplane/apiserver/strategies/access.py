@@ -82,10 +82,11 @@ def _check_rule(kind: Kind, rule: Object, path: str) -> Iterator[Cause]:
 
 
 def _default_binding(binding: Object) -> None:
-    binding.setdefault("roleRef", {}).setdefault("apiGroup", _GROUP)
+    reference = binding.setdefault("roleRef", {})
+    reference["apiGroup"] = reference.get("apiGroup") or _GROUP
     for subject in binding.get("subjects") or []:
         if subject.get("kind") in {"User", "Group"}:
-            subject.setdefault("apiGroup", _GROUP)
+            subject["apiGroup"] = subject.get("apiGroup") or _GROUP
         elif subject.get("kind") == "ServiceAccount" and (namespace := binding["metadata"].get("namespace")):
             subject.setdefault("namespace", namespace)
 

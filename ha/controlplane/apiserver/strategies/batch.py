@@ -5,6 +5,10 @@ The server chooses the labels by which a Job selects its Pods, unless `manualSel
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterator
+
+from ha.controlplane.apiserver.messages import omit_empty
 from ha.controlplane.apiserver.strategies.pod import check_pod_spec, default_pod_spec
 from ha.controlplane.apiserver.strategies.workload import check_not_negative, check_template
 from ha.controlplane.apiserver.strategy import Fields, Strategy
@@ -18,8 +22,9 @@ _CONCURRENCY_POLICIES = ("Allow", "Forbid", "Replace")
 _CRON_JOB_NAME_MAX = 52
 """The names of its Jobs have eleven more characters."""
 _REPLACEMENT_POLICIES = ("Failed", "TerminatingOrFailed")
-_UNSUPPORTED = ("backoffLimitPerIndex", "maxFailedIndexes", "successPolicy")
-_FAILURE_ACTIONS = ("Count", "FailJob", "Ignore")
+_ONLY_INDEXED = ("backoffLimitPerIndex", "maxFailedIndexes", "successPolicy")
+_INDEXES = re.compile(r"\d+(-\d+)?(,\d+(-\d+)?)*")
+_FAILURE_ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
 _EXIT_CODE_OPERATORS = ("In", "NotIn")
 _INDEXES_MAX = 100_000
 
@@ -50,6 +55,7 @@ def cron_jobs() -> Strategy:
 
 def _default_cron_job(cron_job: Object) -> None:
     spec = cron_job.setdefault("spec", {})
+    omit_empty("CronJobSpec", spec)
     spec.setdefault("concurrencyPolicy", "Allow")
     spec.setdefault("suspend", False)
     spec.setdefault("successfulJobsHistoryLimit", 3)
@@ -95,7 +101,7 @@ def _default_job_spec(spec: Object) -> None:
     if "completions" not in spec and "parallelism" not in spec:
         spec["completions"] = 1
     spec.setdefault("parallelism", 1)
-    spec.setdefault("backoffLimit", 6)
+    spec.setdefault("backoffLimit", 2**31 - 1 if "backoffLimitPerIndex" in spec else 6)
     spec.setdefault("completionMode", "NonIndexed")
     spec.setdefault("suspend", False)
     if (template := spec.get("template")) is not None:
@@ -136,9 +142,7 @@ def _check_job_spec(spec: Object, path: str) -> list[Cause]:
     """Check a Job or the template of one, except for its Pod template."""
     fields = ("parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished")
     causes = check_not_negative(spec, *fields, path=path)
-    causes += [
-        Cause.forbidden(f"{path}.{f}", "this server does not support the field") for f in _UNSUPPORTED if f in spec
-    ]
+    causes += _check_index_policies(spec, path)
     if (mode := spec["completionMode"]) not in _COMPLETION_MODES:
         causes.append(Cause.unsupported(f"{path}.completionMode", mode, _COMPLETION_MODES))
     elif mode == "Indexed":
@@ -159,6 +163,22 @@ def _check_job_spec(spec: Object, path: str) -> list[Cause]:
     return causes
 
 
+def _check_index_policies(spec: Object, path: str) -> Iterator[Cause]:
+    yield from check_not_negative(spec, "backoffLimitPerIndex", "maxFailedIndexes", path=path)
+    for field in _ONLY_INDEXED:
+        if field in spec and spec["completionMode"] != "Indexed":
+            yield Cause.invalid(f"{path}.{field}", spec[field], "requires indexed completion mode")
+    if "maxFailedIndexes" in spec and "backoffLimitPerIndex" not in spec:
+        yield Cause.required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified")
+    for i, rule in enumerate(spec.get("successPolicy", {}).get("rules") or ()):
+        at = f"{path}.successPolicy.rules[{i}]"
+        yield from check_not_negative(rule, "succeededCount", path=at)
+        if not rule:
+            yield Cause.required(at, "at least one of succeededCount or succeededIndexes must be specified")
+        if not _INDEXES.fullmatch(indexes := rule.get("succeededIndexes", "0")):
+            yield Cause.invalid(f"{at}.succeededIndexes", indexes, "must be a list such as 1,3-5")
+
+
 def _check_failure_policy(spec: Object, path: str, restart_policy: str) -> list[Cause]:
     causes = []
     if restart_policy != "Never":
@@ -171,6 +191,8 @@ def _check_failure_policy(spec: Object, path: str, restart_policy: str) -> list[
         at = f"{path}.podFailurePolicy.rules[{i}]"
         if (action := rule.get("action", "")) not in _FAILURE_ACTIONS:
             causes.append(Cause.unsupported(f"{at}.action", action, _FAILURE_ACTIONS))
+        elif action == "FailIndex" and "backoffLimitPerIndex" not in spec:
+            causes.append(Cause.invalid(f"{at}.action", action, "requires the backoffLimitPerIndex to be set"))
         codes, conditions = rule.get("onExitCodes"), rule.get("onPodConditions")
         if bool(codes) == bool(conditions):
             causes.append(Cause.invalid(at, "", "specify one of OnExitCodes and OnPodConditions"))
@@ -184,6 +206,7 @@ def _check_failure_policy(spec: Object, path: str, restart_policy: str) -> list[
 def _validate_job_update(new: Object, old: Object) -> list[Cause]:
     before, after = old["spec"], new["spec"]
     frozen = ["completionMode", "managedBy", "podFailurePolicy", "podReplacementPolicy", "selector"]
+    frozen += ["backoffLimitPerIndex", "successPolicy"]
     if before["completionMode"] != "Indexed" or after.get("completions") != after["parallelism"]:
         frozen.append("completions")
     if not before.get("suspend") or (old.get("status") or {}).get("startTime"):

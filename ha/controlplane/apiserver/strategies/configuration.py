@@ -8,7 +8,8 @@ import re
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.kube.errors import Cause
 from ha.kube.kinds import CONFIG_MAP, SECRET, SERVICE_ACCOUNT, Object
-from ha.kube.meta import FOREGROUND, ORPHAN, OWNERSHIP_FIELD
+from ha.kube.meta import FOREGROUND, ORPHAN, OWNERSHIP_FIELD, annotations_of
+from ha.kube.tokens import ACCOUNT_NAME, SECRET_TYPE
 
 _KEY = re.compile(r"[-._a-zA-Z0-9]{1,253}")
 _KEY_RULE = (
@@ -28,7 +29,7 @@ _BYTES_MAX = 1024 * 1024
 def config_maps() -> Strategy:
     return Strategy(
         kind=CONFIG_MAP,
-        default=lambda obj: _join_lines(obj, "binaryData"),
+        default=lambda obj: _normalize(obj, "binaryData"),
         validate=lambda obj: _check_data(obj, ("data", "binaryData")),
         validate_update=lambda new, old: _check_immutable(new, old, ("data", "binaryData")),
         fields=_ownership,
@@ -61,13 +62,21 @@ def _check_data(obj: Object, fields: tuple[str, ...]) -> list[Cause]:
         for key in obj.get(field) or {}
         if not _KEY.fullmatch(key)
     ]
-    if sum(len(v) for field in fields for v in (obj.get(field) or {}).values()) > _BYTES_MAX:
+    if sum(_size_bytes(obj, field) for field in fields) > _BYTES_MAX:
         causes.append(Cause("", "FieldValueTooLong", f"Too long: must have at most {_BYTES_MAX} bytes"))
     return causes
 
 
-def _join_lines(obj: Object, field: str) -> None:
-    """Store base64 without line breaks, as upstream."""
+def _size_bytes(obj: Object, field: str) -> int:
+    texts = (obj.get(field) or {}).values()
+    is_base64 = field == "binaryData" or obj["kind"] == SECRET.kind
+    return sum(len(text.rstrip("=")) * 3 // 4 if is_base64 else len(text.encode()) for text in texts)
+
+
+def _normalize(obj: Object, field: str) -> None:
+    """Remove line breaks from base64 and drop an empty ``data``, as upstream does."""
+    if obj.get("data") == {}:
+        del obj["data"]
     if field in obj:
         obj[field] = {key: text.replace("\r", "").replace("\n", "") for key, text in obj[field].items()}
 
@@ -81,14 +90,18 @@ def _check_immutable(new: Object, old: Object, fields: tuple[str, ...]) -> list[
 
 
 def _default_secret(secret: Object) -> None:
-    secret.setdefault("type", "Opaque")
-    _join_lines(secret, "data")
+    secret["type"] = secret.get("type") or "Opaque"
+    _normalize(secret, "data")
     for key, text in (secret.pop("stringData", None) or {}).items():
         secret.setdefault("data", {})[key] = base64.b64encode(text.encode()).decode()
 
 
 def _validate_secret(secret: Object) -> list[Cause]:
+    if secret["type"] == SECRET_TYPE and not annotations_of(secret).get(ACCOUNT_NAME):
+        return [Cause.required(f"metadata.annotations[{ACCOUNT_NAME}]")]
     missing = [key for key in _REQUIRED_KEYS.get(secret["type"], ()) if key not in secret.get("data", {})]
+    if secret["type"] == "kubernetes.io/basic-auth" and {"username", "password"}.isdisjoint(secret.get("data", {})):
+        missing = ["username", "password"]
     return _check_data(secret, ("data",)) + [Cause.required(f"data[{key}]") for key in missing]
 
 
@@ -105,5 +118,6 @@ def _secret_fields(secret: Object) -> Fields:
 
 def _ownership(obj: Object) -> Fields:
     meta = obj["metadata"]
-    waits = any(finalizer in (FOREGROUND, ORPHAN) for finalizer in meta.get("finalizers") or ())
-    return {OWNERSHIP_FIELD: "true" if waits or meta.get("ownerReferences") else "false"}
+    waits = not {FOREGROUND, ORPHAN}.isdisjoint(meta.get("finalizers") or ())
+    is_owned = meta.get("ownerReferences") or obj.get("type") == SECRET_TYPE  # a token belongs to its ServiceAccount
+    return {OWNERSHIP_FIELD: "true" if waits or is_owned else "false"}

@@ -231,8 +231,10 @@ def custom_resources(kind: CustomKind, *, terminating: bool) -> Strategy:
 
     selectable = [field.get("jsonPath", "").lstrip(".") for field in kind.declaration.get("selectableFields") or ()]
     scale = (kind.declaration.get("subresources") or {}).get("scale")
+    deprecation = kind.declaration.get("deprecationWarning") or f"{kind.api_version} {kind.kind} is deprecated"
     return Strategy(
         kind=kind,
+        deprecation=deprecation if kind.declaration.get("deprecated") else "",
         prepare_for_create=prepare,
         default=partial(structural.set_defaults, kind),
         validate=partial(structural.validate, kind),

@@ -6,6 +6,7 @@ import copy
 import math
 
 from ha.controlplane.apiserver.access.pods import keep_credentials
+from ha.controlplane.apiserver.messages import omit_empty
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_name
 from ha.kube.errors import Cause
@@ -55,6 +56,9 @@ def pods(eviction_toleration_s: float) -> Strategy:
         default_pod_spec(spec)
         for container in [*(spec.get("initContainers") or []), *(spec.get("containers") or [])]:
             _default_requests(container["resources"])
+            if spec.get("hostNetwork"):
+                for port in container.get("ports") or []:
+                    port.setdefault("hostPort", port.get("containerPort"))
         spec.setdefault("enableServiceLinks", True)
 
     def prepare(pod: Object) -> None:
@@ -134,10 +138,12 @@ def _validate_update(new: Object, old: Object) -> list[Cause]:
     tolerations = before.get("tolerations") or []
     if all(t in (masked.get("tolerations") or []) for t in tolerations):
         masked["tolerations"] = tolerations
-    for field in ("activeDeadlineSeconds", "tolerations"):
-        if field not in before:
-            masked.pop(field, None)
+    for field in {"activeDeadlineSeconds", "tolerations"} - before.keys():
+        masked.pop(field, None)
     if "activeDeadlineSeconds" in before and "activeDeadlineSeconds" in masked:
+        if (deadline_s := masked["activeDeadlineSeconds"]) > before["activeDeadlineSeconds"]:
+            text = "must be less than or equal to previous value"
+            return [Cause.invalid("spec.activeDeadlineSeconds", deadline_s, text)]
         masked["activeDeadlineSeconds"] = before["activeDeadlineSeconds"]
     return [] if masked == before else [Cause.forbidden("spec", _FROZEN)]
 
@@ -167,7 +173,7 @@ def _fields(pod: Object) -> Fields:
 
 def default_pod_spec(spec: Object) -> None:
     """Set upstream's defaults for the fields that exist here."""
-    _drop_empty(spec)
+    omit_empty("PodSpec", spec)
     for container in [*(spec.get("initContainers") or []), *(spec.get("containers") or [])]:
         _default_container(container)
     spec.setdefault("restartPolicy", "Always")
@@ -180,18 +186,13 @@ def default_pod_spec(spec: Object) -> None:
     for volume in spec.get("volumes") or []:
         if volume.keys() == {"name"}:
             volume["emptyDir"] = {}
+        if "hostPath" in volume:
+            volume["hostPath"].setdefault("type", "")
         for source in volume.keys() & {"configMap", "downwardAPI", "projected", "secret"}:
             volume[source].setdefault("defaultMode", 0o644)
 
 
-def _drop_empty(obj: Object) -> None:
-    """Remove the empty fields that Go clients omit. Otherwise a template that they write back would look changed."""
-    for field in [field for field, value in obj.items() if value in ([], "") or (field, value) == ("nodeSelector", {})]:
-        del obj[field]
-
-
 def _default_container(container: Object) -> None:
-    _drop_empty(container)
     container.setdefault("resources", {})
     container.setdefault("terminationMessagePath", "/dev/termination-log")
     container.setdefault("terminationMessagePolicy", "File")
@@ -244,6 +245,14 @@ def _check_volumes(spec: Object, path: str) -> list[Cause]:
         if (name := volume.get("name", "")) in names:
             causes.append(Cause.duplicate(f"{path}.volumes[{i}].name", name))
         names.add(name)
+        causes += [
+            Cause.invalid(
+                f"{path}.volumes[{i}].{source}.items[{j}].path", file, "must not begin with '/' or contain '..'"
+            )
+            for source in ("configMap", "downwardAPI", "secret")
+            for j, item in enumerate(volume.get(source, {}).get("items", ()))
+            if (file := item.get("path", "")).startswith("/") or ".." in file.split("/")
+        ]
     return causes + [
         Cause.not_found(f"{path}.{field}[{i}].volumeMounts[{j}].name", mount.get("name", ""))
         for field in ("containers", "initContainers")
@@ -258,6 +267,8 @@ def _check_dns(spec: Object, path: str) -> list[Cause]:
     causes = [cause for field in names for cause in check_name(f"{path}.{field}", spec[field], "label")]
     if spec["dnsPolicy"] not in _DNS_POLICIES:
         causes.append(Cause.unsupported(f"{path}.dnsPolicy", spec["dnsPolicy"], _DNS_POLICIES))
+    if spec["dnsPolicy"] == "None" and "dnsConfig" not in spec:
+        causes.append(Cause.required(f"{path}.dnsConfig", "must provide `dnsConfig` when `dnsPolicy` is None"))
     return causes
 
 
@@ -266,6 +277,7 @@ def check_ephemeral_containers(added: list[Object], spec: Object) -> list[Cause]
     causes: list[Cause] = []
     names = {c["name"] for field in ("containers", "initContainers") for c in spec.get(field) or []}
     for i, container in enumerate(added):
+        omit_empty("EphemeralContainer", container)
         _default_container(container)
         causes += _check_container(container, f"spec.ephemeralContainers[{i}]", names)
     return causes

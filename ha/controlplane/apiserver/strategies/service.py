@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Network
 
+from ha.controlplane.apiserver.messages import omit_empty
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_ip, check_name
 from ha.kube.errors import Cause
@@ -93,6 +94,7 @@ def _claim_error(claim: str) -> Cause:
 
 def _default_service(service: Object) -> None:
     spec = service.setdefault("spec", {})
+    omit_empty("ServiceSpec", spec)
     spec.setdefault("type", "ClusterIP")
     spec.setdefault("sessionAffinity", "None")
     if spec["type"] != "ExternalName":
@@ -111,7 +113,7 @@ def _default_service(service: Object) -> None:
     for port in spec.get("ports") or []:
         port.setdefault("protocol", "TCP")
         if "port" in port:
-            port.setdefault("targetPort", port["port"])
+            port["targetPort"] = port.get("targetPort") or port["port"]
 
 
 def _keep_allocated_values(new: Object, old: Object) -> None:

@@ -8,6 +8,7 @@ from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_labels
 from ha.kube.errors import Cause
 from ha.kube.kinds import EVENT, EVENT_V1, LEASE, NAMESPACE, NODE, Object
+from ha.kube.meta import labels_of
 
 UNDELETABLE_NAMESPACES = frozenset({"default", "kube-system", "kube-public"})
 """Namespaces that cannot be deleted. Upstream: the NamespaceLifecycle admission plugin."""
@@ -22,6 +23,7 @@ def namespaces() -> Strategy:
         prepare_for_create=_prepare_namespace,
         default=_default_namespace,
         prepare_for_update=_keep_namespace_spec,
+        warn=_warn_of_pod_security,
         fields=_namespace_fields,
         field_names=frozenset({"name", "status.phase"}),
         has_field_conversion=True,
@@ -41,6 +43,11 @@ def _default_namespace(namespace: Object) -> None:
     meta = namespace["metadata"]
     if name := meta.get("name"):
         meta["labels"] = {**(meta.get("labels") or {}), "kubernetes.io/metadata.name": name}
+
+
+def _warn_of_pod_security(namespace: Object) -> list[str]:
+    level = labels_of(namespace).get("pod-security.kubernetes.io/enforce", "privileged")
+    return [] if level == "privileged" else ["this cluster does not enforce the Pod Security Standards"]
 
 
 def _mark_namespace_deleted(namespace: Object) -> None:
@@ -70,7 +77,7 @@ def nodes() -> Strategy:
 
 
 def _default_node(node: Object) -> None:
-    node.setdefault("spec", {})
+    node["spec"] = {field: value for field, value in node.get("spec", {}).items() if value}  # Go omits empty fields
     status = node.setdefault("status", {})
     if status.get("capacity") and not status.get("allocatable"):
         status["allocatable"] = dict(status["capacity"])

@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 
+from ha.controlplane.apiserver.messages import omit_empty
 from ha.controlplane.apiserver.strategies.pod import check_pod_spec, default_pod_spec
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_labels
@@ -137,6 +138,7 @@ def _reset_status(obj: Object) -> None:
 
 def _default_replica_set(replica_set: Object) -> None:
     spec = replica_set.setdefault("spec", {})
+    omit_empty(f"{replica_set['kind']}Spec", spec)
     spec.setdefault("replicas", 1)
     _default_template(spec)
 
@@ -161,6 +163,7 @@ def _count_templates(new: Object, old: Object) -> None:
 def _default_daemon_set(daemon_set: Object) -> None:
     daemon_set["metadata"].setdefault("annotations", {}).setdefault(_TEMPLATE_GENERATION, "1")
     spec = daemon_set.setdefault("spec", {})
+    omit_empty("DaemonSetSpec", spec)
     _default_template(spec)
     strategy = spec.setdefault("updateStrategy", {})
     if strategy.setdefault("type", "RollingUpdate") == "RollingUpdate":

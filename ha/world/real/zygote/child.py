@@ -32,6 +32,7 @@ from typing import NoReturn
 
 import trio
 
+from ha.world.real import pod_network
 from ha.world.real.disk import DiskFaults, RealDisk
 from ha.world.real.disturbances import ProcessDisturbances
 from ha.world.real.host import Log, NodeProcesses, RealHost, WallClock
@@ -86,16 +87,20 @@ def run_child(spec: ChildSpec) -> NoReturn:
         os._exit(code)
 
 
+def reset_descriptors(log_fd: int, *, kept: int) -> None:
+    """Send stdout and stderr to a log, and close all other inherited files except stdin and `kept`."""
+    os.dup2(log_fd, 1)
+    os.dup2(log_fd, _STDERR)
+    os.closerange(3, kept)
+    os.closerange(kept + 1, os.sysconf("SC_OPEN_MAX"))
+
+
 def _reset_process(spec: ChildSpec) -> None:
     set_process_title(spec.name)
     signal.set_wakeup_fd(-1)
     for number in (signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
         signal.signal(number, signal.SIG_DFL)
-    os.dup2(spec.log_fd, 1)
-    os.dup2(spec.log_fd, _STDERR)
-    kept = spec.zygote_socket.fileno()
-    os.closerange(3, kept)
-    os.closerange(kept + 1, os.sysconf("SC_OPEN_MAX"))
+    reset_descriptors(spec.log_fd, kept=spec.zygote_socket.fileno())
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     faulthandler.enable()
     random.seed(spec.random_seed("module"))
@@ -157,7 +162,9 @@ def _new_host(spec: ChildSpec, log: Log, spawn: Callable[..., None]) -> tuple[Re
         subnet=setup.subnets[spec.node],
         net=LoopbackNetwork(spec.address, routes, disks),
         disk=RealDisk(directory, disk_faults),
-        processes=NodeProcesses(zygote, spec.node, directory, intercept),
+        processes=NodeProcesses(
+            zygote, spec.node, directory, intercept, lambda fd: spawn(pod_network.serve, fd, spec.address)
+        ),
         random=random.Random(spec.random_seed("host")),  # noqa: S311  (reproducible on purpose)
         log=log,
         clock=clock,

@@ -12,12 +12,17 @@ import signal
 import socket
 import subprocess
 import sys
+import traceback
+from contextlib import suppress
 from pathlib import Path
 
 import trio
 
 from ha.world.real import lifeline
 from ha.world.real.host import open_log
+from ha.world.real.zygote import heap
+from ha.world.real.zygote.child import reset_descriptors
+from ha.world.real.zygote.server import main
 
 _EXIT_S = 3.0
 _SWEEP_S = 5.0
@@ -30,11 +35,10 @@ class LeftoverError(Exception):
 class ZygoteProcess:
     """The running zygote. `socket` is the supervisor's end of their connection."""
 
-    def __init__(self, process: subprocess.Popen[bytes], sock: socket.socket) -> None:
+    def __init__(self, pid: int, sock: socket.socket) -> None:
         self.socket = sock
-        self.pid = process.pid
-        self._process = process
-        self._pidfd = os.pidfd_open(process.pid)
+        self.pid = pid
+        self._pidfd = os.pidfd_open(pid)
 
     @classmethod
     def spawn(cls, directory: Path, import_path: list[str]) -> ZygoteProcess:
@@ -58,11 +62,33 @@ class ZygoteProcess:
         finally:
             theirs.close()
             os.close(log_fd)
-        return cls(process, ours)
+        process.returncode = 0  # `wait_gone` reaps it
+        return cls(process.pid, ours)
+
+    @classmethod
+    def fork(cls, directory: Path) -> ZygoteProcess:
+        """Like `spawn`, but share the imported modules with the zygote. Only for a process without threads and trio."""
+        assert len(list(Path("/proc/self/task").iterdir())) == 1, "a process with threads cannot be forked"
+        ours, theirs = socket.socketpair()
+        log_fd, parent = open_log(directory, "world", "zygote"), os.getpid()
+        heap.freeze()
+        if (pid := os.fork()) == 0:
+            try:
+                lifeline.die_with_parent(parent)
+                os.setsid()
+                os.chdir(directory)
+                reset_descriptors(log_fd, kept=theirs.fileno())
+                main(theirs.detach())
+            finally:  # after an exception: `main` does not return
+                traceback.print_exc()
+                os._exit(1)
+        theirs.close()
+        os.close(log_fd)
+        return cls(pid, ours)
 
     def kill(self) -> None:
         """Send SIGKILL. The children of the zygote die with it."""
-        self._process.kill()
+        os.kill(self.pid, signal.SIGKILL)
 
     async def wait_gone(self) -> None:
         """Wait until the zygote and all processes of the run are gone, and kill them if necessary.
@@ -73,12 +99,13 @@ class ZygoteProcess:
             with trio.move_on_after(_EXIT_S) as waiting:
                 await trio.lowlevel.wait_readable(self._pidfd)
             if waiting.cancelled_caught:
-                self._process.kill()
+                self.kill()
                 with trio.move_on_after(_EXIT_S):
                     await trio.lowlevel.wait_readable(self._pidfd)
             await self._kill_leftovers()
         finally:
-            self._process.poll()
+            with suppress(ChildProcessError):  # SIGCHLD is ignored
+                os.waitpid(self.pid, os.WNOHANG)  # noqa: ASYNC222  (does not block)
             os.close(self._pidfd)
 
     async def _kill_leftovers(self) -> None:

@@ -17,23 +17,24 @@ exits. When the zygote itself is killed, the kernel kills its children (`ha.worl
 
 from __future__ import annotations
 
-import gc
 import os
 import resource
 import selectors
 import signal
 import socket
+import sys
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import NoReturn
 
-from ha.world import SIGNALS, ProcessExit, ProcessInfo
+from ha.world import SIGNALS, ProcessExit, ProcessInfo, external_source
 from ha.world.real import tls
 from ha.world.real.host import Log, open_log
 from ha.world.real.lifeline import adopt_orphans, set_process_title
 from ha.world.real.shared_memory import SharedMemory
-from ha.world.real.zygote import protocol
+from ha.world.real.system_info import read_system_info
+from ha.world.real.zygote import heap, protocol
 from ha.world.real.zygote.child import ChildSpec, run_child
 from ha.world.real.zygote.connection import Connection
 from ha.world.real.zygote.process_table import Node, ProcessTable
@@ -41,9 +42,6 @@ from ha.world.real.zygote.programs import import_module, load_program
 from ha.world.real.zygote.signals import PendingSignal, descendants
 
 _STDERR = 2
-_COLLECT_EVERY = 10_000
-"""New container objects between two garbage collections. With Python's default of 700, an etcd member under load, which
-keeps many objects and creates few cycles, spends 5 % of its time on collections."""
 
 
 class _Closed(Exception):  # noqa: N818  (leaves the loop)
@@ -88,6 +86,7 @@ class Zygote:
             end.setblocking(False)
         self._selector.register(self._wakeup, selectors.EVENT_READ, None)
         self._log = Log(_STDERR)
+        self._has_forked = False
 
     def run(self) -> NoReturn:
         """Serve until the world ends."""
@@ -172,8 +171,8 @@ class Zygote:
             raise ValueError(f"{address} is not of {subnet}, the subnet of {node.name}")
         is_boot = request.boot and connection is self._supervisor
         incarnation = self._table.check_start(node, request.name, boot=is_boot)
-        if not self._connections and (credentials := self._directory / "pki" / tls.WARM_UP).exists():
-            tls.warm_up(credentials)  # before the first process
+        if not self._has_forked:
+            self._prepare_first_fork()
         ours, theirs = socket.socketpair()
         log_fd = open_log(self._directory, node.name, request.name)
         spec = ChildSpec(
@@ -208,6 +207,16 @@ class Zygote:
             os.setpgid(pid, group)
         self._connections[pid] = Connection(ours, node.name, self._selector)
         return info
+
+    def _prepare_first_fork(self) -> None:
+        """Fill the caches that each process would otherwise fill for itself."""
+        self._has_forked = True
+        for node, subnet in self._setup.subnets.items():
+            read_system_info(node)
+            external_source(subnet)
+        if (credentials := self._directory / "pki" / tls.WARM_UP).exists():
+            tls.warm_up(credentials)
+        heap.freeze()
 
     def _signal(self, connection: Connection, request: protocol.SendSignal) -> protocol.Reply | None:
         """Signal one process, or the process group of the node in one system call."""
@@ -348,11 +357,10 @@ def _receive_setup(supervisor: socket.socket) -> protocol.Setup:
 
 
 def _preload(modules: list[str]) -> None:
-    """Import modules, and keep garbage collections from unsharing their memory. Raises ValueError."""
+    """Import modules, and raise the limit of open files. Raises ValueError."""
+    sys.modules["cryptography"] = None  # type: ignore[assignment]  # PySyncObj would load it for an unused feature
     for module in modules:
         import_module(module)
-    gc.collect()
+    del sys.modules["cryptography"]
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(files_max, 65536), files_max))  # for a thousand kubelets
-    gc.freeze()
-    gc.set_threshold(_COLLECT_EVERY)

@@ -1,3 +1,4 @@
+from ha.controlplane.apiserver.access.pods import add_credentials
 from tests.fakes.apiserver import PODS, Api, api_server, pod
 from tests.fakes.world import FakeWorld
 
@@ -112,3 +113,17 @@ async def test_an_unscheduled_pod_can_be_replaced_by_its_manifest(api: Api) -> N
     replaced = await api.put(f"{PODS}/p", manifest)
     assert replaced["metadata"]["labels"] == {"app": "web", "new": "x"}
     assert len(replaced["spec"]["tolerations"]) == 2
+
+
+async def test_a_pod_can_be_written_back_without_its_empty_fields(api: Api) -> None:
+    container = {"name": "c", "image": "pause", "env": [{"name": "A"}], "securityContext": {"runAsUser": 0}}
+    verbose = {**container, "env": [{"name": "A", "value": ""}], "tty": False}
+    await api.post(PODS, pod("p", containers=[verbose], hostPID=False))
+    written = await api.put(f"{PODS}/p", pod("p", containers=[container]))
+    assert container.items() <= written["spec"]["containers"][0].items()
+
+
+def test_a_pod_inherits_the_pull_secrets_of_its_account() -> None:
+    created = pod("p")
+    add_credentials(created, {"imagePullSecrets": [{"name": "s"}]})
+    assert created["spec"]["imagePullSecrets"] == [{"name": "s"}]

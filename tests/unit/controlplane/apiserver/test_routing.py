@@ -1,6 +1,7 @@
 import pytest
 
-from ha.controlplane.apiserver.routing import Route, Router
+from ha.controlplane.apiserver.routing import Route, Router, rewrite_watch
+from ha.http import Request
 from ha.kube.errors import ApiError
 from ha.kube.kinds import DEPLOYMENT, KINDS, NAMESPACE, NODE, POD, Kind, kind_of
 
@@ -77,3 +78,14 @@ def test_the_path_of_every_kind_leads_back_to_it(kind: Kind) -> None:
     namespace = "ns" if kind.namespaced else None
     assert ROUTER.resolve(kind.path(namespace, "x")) == Route(kind, namespace, "x")
     assert kind_of({"apiVersion": kind.api_version, "kind": kind.kind}) is kind
+
+
+def test_old_watch_paths_lead_to_the_collection() -> None:
+    cases = {
+        "/apis/batch/v1/watch/jobs?limit=1": "/apis/batch/v1/jobs?limit=1&watch=true",
+        "/api/v1/watch/namespaces/a": "/api/v1/namespaces?watch=true&fieldSelector=metadata.name%3Da",
+        "/api/v1/watch/nodes/a?fieldSelector=x": "/api/v1/nodes?fieldSelector=x%2Cmetadata.name%3Da&watch=true",
+        "/api/v1/watch/namespaces/a/pods": "/api/v1/namespaces/a/pods?watch=true",
+        "/api/v1/namespaces/watch/pods": "/api/v1/namespaces/watch/pods",
+    }
+    assert {old: rewrite_watch(Request("GET", old)).target for old in cases} == cases

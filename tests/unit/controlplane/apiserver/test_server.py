@@ -4,11 +4,13 @@ import re
 from collections import Counter
 
 import orjson
+import pytest
 import trio
 
-from ha.kube.kinds import KINDS, SELF_SUBJECT_REVIEW
+from ha.kube.kinds import CRON_JOB, KINDS, ROLE_BINDING, SELF_SUBJECT_REVIEW, SERVICE, STATEFUL_SET, Kind
 from ha.metrics import parse
-from tests.fakes.apiserver import CONFIGMAPS, Api, api_server, configmap
+from tests.fakes.apiserver import CONFIGMAPS, DEPLOYMENTS, Api, api_server, configmap, deployment
+from tests.fakes.objects import VALID
 from tests.fakes.world import FakeWorld
 
 ALL_VERBS = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"]
@@ -109,12 +111,22 @@ async def test_openapi_documents_refer_only_to_their_own_definitions(api: Api) -
         assert references
 
 
-async def test_openapi_declares_the_parameters_that_kubectl_looks_for(api: Api) -> None:
-    patch = (await api.get("/openapi/v3/apis/apps/v1"))["paths"][
-        "/apis/apps/v1/namespaces/{namespace}/deployments/{name}"
-    ]["patch"]
+async def test_openapi_declares_what_kubectl_looks_for(api: Api) -> None:
+    document = await api.get("/openapi/v3/apis/apps/v1")
+    schemas = document["components"]["schemas"]
+    assert "Recreate" in schemas["io.k8s.api.apps.v1.DeploymentStrategy"]["properties"]["type"]["enum"]
+    assert "io.k8s.api.apps.v1.DeploymentList" in schemas
+    patch = document["paths"]["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"]["patch"]
     assert patch["x-kubernetes-group-version-kind"] == {"group": "apps", "version": "v1", "kind": "Deployment"}
     assert {"dryRun", "fieldValidation"} <= {parameter["name"] for parameter in patch["parameters"]}
+    assert "application/strategic-merge-patch+json" in patch["requestBody"]["content"]
+
+
+async def test_annotations_increment_the_generation_of_a_deployment_except_through_its_status(api: Api) -> None:
+    await api.post(DEPLOYMENTS, deployment("web"))
+    for path, generation in (("web/status", 1), ("web", 2)):
+        patched = await api.patch(f"{DEPLOYMENTS}/{path}", {"metadata": {"annotations": {"a": path}}})
+        assert patched["metadata"]["generation"] == generation
 
 
 async def test_version_and_root_paths(api: Api) -> None:
@@ -177,3 +189,34 @@ async def test_a_flood_gets_429_and_leaves_room_for_the_control_plane(api: Api) 
         await review("system:kube-scheduler")
     await review("bob")
     assert statuses == {("ann", 201): 200, ("ann", 429): 5, ("system:kube-scheduler", 201): 1, ("bob", 201): 1}
+
+
+async def test_curl_gets_indented_json_by_default(api: Api) -> None:
+    for path, start in (("/version", b"{\n"), ("/version?pretty=false", b'{"')):
+        response = await api.client.request("GET", path, headers={"user-agent": "curl/8"}, timeout_s=1)
+        assert response.body.startswith(start)
+
+
+async def test_empty_api_groups_of_a_binding_get_the_default(api: Api) -> None:
+    role, user = ({"apiGroup": "", "kind": kind, "name": "a"} for kind in ("Role", "User"))
+    body = {"metadata": {"name": "a"}, "roleRef": role, "subjects": [user]}
+    created = await api.post(ROLE_BINDING.path("default"), body)
+    assert created["roleRef"]["apiGroup"] == created["subjects"][0]["apiGroup"] == ROLE_BINDING.group
+
+
+@pytest.mark.parametrize(
+    ("kind", "field", "default"),
+    [
+        (SERVICE, "sessionAffinity", "None"),
+        (CRON_JOB, "concurrencyPolicy", "Allow"),
+        (STATEFUL_SET, "podManagementPolicy", "OrderedReady"),
+    ],
+)
+async def test_an_empty_string_gets_the_default(api: Api, kind: Kind, field: str, default: str) -> None:
+    body = {"metadata": {"name": "a"}, "spec": {**VALID[kind]["spec"], field: ""}}
+    assert (await api.post(kind.path("default"), body))["spec"][field] == default
+
+
+async def test_a_target_port_of_zero_means_the_port_of_the_service(api: Api) -> None:
+    body = {"metadata": {"name": "a"}, "spec": {"ports": [{"port": 80, "targetPort": 0}]}}
+    assert (await api.post(SERVICE.path("default"), body))["spec"]["ports"][0]["targetPort"] == 80

@@ -93,3 +93,23 @@ async def test_a_new_server_reads_the_objects_of_another_one(world: FakeWorld) -
         made = await first.post(CONFIGMAPS, configmap("a"))
     async with api_server(world, machine=machine, node="cp-2") as second:
         assert await second.get(f"{CONFIGMAPS}/a?resourceVersion=0") == made
+
+
+async def test_concurrent_lists_share_reads_of_the_revision(api: Api) -> None:
+    api.etcd.read_delay_s, api.etcd.requests = 0.02, 0
+    async with trio.open_nursery() as nursery:
+        for _ in range(20):
+            nursery.start_soon(api.get, CONFIGMAPS)
+    assert api.etcd.requests <= 3
+
+
+@pytest.mark.parametrize("delay_s", [0.05, 4.0])
+async def test_a_list_does_not_rely_on_a_read_that_began_earlier(delay_s: float, api: Api) -> None:
+    api.etcd.read_delay_s, api.etcd.watches_stalled = delay_s, True
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(api.get, CONFIGMAPS)
+        await trio.sleep(0.01)
+        api.etcd.read_delay_s = 0.0
+        await api.post(CONFIGMAPS, configmap("a"))
+        with trio.fail_after(3.5):  # the server waits 3 s for its cache
+            assert len((await api.get(CONFIGMAPS))["items"]) == 1

@@ -60,3 +60,19 @@ def test_the_only_feasible_node_of_a_large_cluster_is_found() -> None:
     nodes = [NodeInfo(f"n{i}", max_pods=int(i == 7), exists=True) for i in range(300)]
     pod = PodInfo.of({"metadata": {"name": "a", "uid": "u"}})
     assert {place(pod, nodes, Random(seed)) for seed in range(5)} == {"n7"}
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({}, "-b"),
+        ({"hostIP": ""}, "-b"),
+        ({"hostIP": "127.0.0.2"}, "bb"),
+        ({"hostPort": 81}, "bb"),
+        ({"protocol": "UDP"}, "bb"),
+    ],
+)
+def test_two_pods_cannot_share_a_host_port(change: dict, expected: str) -> None:
+    port = {"hostPort": 80, "hostIP": "127.0.0.1"}
+    specs = [{"nodeSelector": {"zone": "b"}, "containers": [{"ports": [p]}]} for p in (port, port | change)]
+    assert zones(*specs) == expected

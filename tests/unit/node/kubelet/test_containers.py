@@ -153,7 +153,7 @@ async def test_pods_share_the_directories_of_their_node(cluster: Cluster) -> Non
         made = pod(name, volumes=[{"name": "v", "hostPath": {"path": "/var/log"}}])
         made["metadata"]["uid"] = name
         inputs = Inputs(made, read, read, host=cluster.world.host("n1"), pod_ip="127.0.0.1")
-        sources += [mount.source for mount in await inputs.mounts(container)]
+        sources += [mount.source for mount in await inputs.mounts(container, {})]
     assert sources == ["volumes/var/log"] * 2
 
 
@@ -220,3 +220,39 @@ async def test_agnhost_generates_logs_for_a_duration(cluster: Cluster) -> None:
     for phase in ("Running", "Succeeded"):
         await trio.sleep(8)
         assert cluster.pod("job")["status"]["phase"] == phase
+
+
+async def test_a_failed_container_may_report_the_end_of_its_log(cluster: Cluster) -> None:
+    await cluster.boot("n1")
+    container = shell("c", "echo bye; exit 1", terminationMessagePolicy="FallbackToLogsOnError")
+    cluster.add_pod("job", containers=[container], restartPolicy="Never")
+    await trio.sleep(2)
+    assert cluster.container("job")["state"]["terminated"]["message"] == "bye\n"
+
+
+async def test_values_from_the_api_reach_variables_paths_and_files_unchanged(cluster: Cluster) -> None:
+    async def read(*_: object) -> Object:
+        return {"data": {"key": "a$$b"}}
+
+    env = [{"name": "A", "valueFrom": {"configMapKeyRef": {"name": "m", "key": "key"}}}]
+    mounts = [{"name": "v", "mountPath": "/v", "subPathExpr": "$(A)"}]
+    container = shell("c", "", env=env, volumeMounts=mounts, resources={"limits": {"cpu": "7"}})
+    item = {"path": "a$$b", "resourceFieldRef": {"containerName": "c", "resource": "limits.cpu"}}
+    made = cluster.add_pod("p", containers=[container], volumes=[{"name": "v", "downwardAPI": {"items": [item]}}])
+    host = cluster.world.host("n1")
+    inputs = Inputs(made, read, read, host=host, pod_ip="127.0.0.1")
+    (mount,) = await inputs.mounts(container, await inputs.environment(container, {}))
+    assert host.disk.read(mount.source) == b"7"
+
+
+async def test_agnhost_serves_the_probes_of_the_documentation(cluster: Cluster) -> None:
+    await cluster.boot("n1")
+    probes = {"liveness": {"httpGet": {"port": 8080}}, "grpc-health-checking": {"grpc": {"port": 5000}}}
+    for name, probe in probes.items():
+        readiness = {**probe, "periodSeconds": 1}
+        cluster.add_pod(
+            name, containers=[{"name": "c", "image": "agnhost", "args": [name], "readinessProbe": readiness}]
+        )
+    for expected in ([True, True], [False, True]):
+        await trio.sleep(8)
+        assert [cluster.container(name)["ready"] for name in probes] == expected

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ha.node.kubelet.service_names import host_lines, service_variables
+from ha.node.kubelet.service_names import resolver_files, service_variables
 
 
 def service(name: str, ip: str, namespace: str = "default", **port: object) -> dict[str, Any]:
@@ -14,21 +14,16 @@ def service(name: str, ip: str, namespace: str = "default", **port: object) -> d
     }
 
 
-def test_a_hosts_file_has_short_names_for_one_namespace_only() -> None:
-    services = [service("web", "127.9.192.2"), service("db", "127.9.192.3", "other"), service("headless", "None")]
-    assert host_lines(services, [], "default") == (
-        "127.9.192.2\tweb.default.svc.cluster.local\tweb.default.svc\tweb.default\tweb\n"
-        "127.9.192.3\tdb.other.svc.cluster.local\tdb.other.svc\tdb.other\n"
-    )
+def test_the_resolver_follows_the_policy_and_the_configuration_of_the_pod() -> None:
+    def resolver(**spec: object) -> list[str]:
+        pod = {"metadata": {"name": "a", "namespace": "shop"}, "spec": spec}
+        return resolver_files(pod, "127.9.1.2", "127.9.0.10")["/etc/resolv.conf"].splitlines()
 
-
-def test_a_headless_service_names_its_ready_pods() -> None:
-    alias = {**service("alias", ""), "spec": {"externalName": "db-0.db.default.svc.cluster.local."}}
-    endpoints = [{"addresses": [f"1.1.1.{i}"], "hostname": f"db-{i}", "conditions": {"ready": i < 2}} for i in range(3)]
-    meta = {"name": "x", "namespace": "default", "labels": {"kubernetes.io/service-name": "db"}}
-    text = host_lines([service("db", "None"), alias], [{"metadata": meta, "endpoints": endpoints}], "default")
-    found = sorted(f"{words[-1]} {words[0]}" for words in map(str.split, text.splitlines()))
-    assert found == ["alias 1.1.1.0", "db 1.1.1.0", "db 1.1.1.1", "db-0.db 1.1.1.0", "db-1.db 1.1.1.1"]
+    search = "search shop.svc.cluster.local svc.cluster.local cluster.local"
+    assert resolver() == [search, "options ndots:5", "nameserver 127.9.0.10"]
+    assert resolver(hostNetwork=True) == resolver(dnsPolicy="Default") == []
+    config = {"nameservers": ["192.0.2.1"], "options": [{"name": "ndots", "value": "2"}, {"name": "edns0"}]}
+    assert resolver(dnsPolicy="None", dnsConfig=config) == ["options ndots:2 edns0", "nameserver 192.0.2.1"]
 
 
 def test_service_variables_are_those_of_kubernetes() -> None:

@@ -175,6 +175,15 @@ async def test_frequent_changes_are_applied_in_batches(cluster: Cluster) -> None
     assert 5 <= await cluster.metric("n1", "kubeproxy_sync_proxy_rules_duration_seconds_count") - before <= 12
 
 
+async def test_first_ready_endpoint_is_applied_at_once(cluster: Cluster) -> None:
+    cluster.expose()
+    cluster.publish(a="unready")
+    await trio.sleep(0.1)
+    cluster.publish("a")
+    await trio.sleep(0.1)
+    assert await cluster.get("n1") == "a"
+
+
 async def test_forwarding_continues_during_an_api_outage(cluster: Cluster) -> None:
     cluster.expose()
     cluster.publish("a")

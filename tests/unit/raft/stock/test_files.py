@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 from pysyncobj import journal, serializer
 from pysyncobj.journal import FileJournal
 
 from ha.raft.stock import patches  # noqa: F401  (replaces the files of PySyncObj)
 from ha.raft.stock.files import FilePath, Files
+from ha.world import Random
+from ha.world.sim.disk import ProcessDisk, SimDisk
+from ha.world.sim.trace import Trace
 from tests.fakes.world import FakeWorld
 
 ENTRIES = [(b"\x01", 1, 0), (b"first", 2, 1), (b"second" * 100, 3, 1), (b"", 4, 2)]
@@ -116,3 +120,9 @@ def test_other_users_of_the_library_keep_their_files(tmp_path) -> None:
     again = journal.FileJournal(str(tmp_path / "journal"))
     assert (again[:], again.getCurrentTerm()) == ([ENTRIES[1]], 3)
     again._destroy()
+
+
+async def test_file_names_can_be_recorded_as_evidence_of_a_fault() -> None:
+    disk = SimDisk(Random(0), Trace(), 0, sync_s=(0, 0))
+    FileJournal(Files(ProcessDisk(disk, 0)).path("raft/journal"))
+    assert b'"raft/journal"' in msgspec.json.encode(list(disk.files))

@@ -1,0 +1,69 @@
+"""Only the owner of a cluster can read or change it."""
+
+from __future__ import annotations
+
+import json
+import os
+import select
+import socket
+import sys
+from pathlib import Path
+
+import pytest
+
+from ha.world import Address
+from tests.unit.node.proxy.test_dns import query
+
+pytestmark = pytest.mark.e2e
+
+NOBODY = 65534
+LISTEN = "0A"
+
+
+def _state(kubeconfig: Path) -> dict:
+    return json.loads(kubeconfig.with_name("cluster.json").read_text())
+
+
+def _connect(address: Address, uid: int, kind: int = socket.SOCK_STREAM) -> socket.socket:
+    os.seteuid(uid)
+    try:
+        sock = socket.socket(type=kind)
+    finally:
+        os.seteuid(0)
+    sock.settimeout(10)
+    sock.connect(address)
+    return sock
+
+
+def assert_every_port_refuses_other_users(kubeconfig: Path) -> None:
+    """Find all listeners of the nodes and the keeper. Each must close a stranger's connection without reading it."""
+    state, ports = _state(kubeconfig), set()
+    ips = {Address.parse(state["chaos"]).ip, *(node["address"] for node in state["nodes"])}
+    for fields in map(str.split, Path("/proc/net/tcp").read_text().splitlines()[1:]):
+        ip, port = (int(number, 16) for number in fields[1].split(":"))
+        address = Address(socket.inet_ntoa(ip.to_bytes(4, sys.byteorder)), port)
+        if fields[3] == LISTEN and address.ip in ips:
+            with _connect(address, 0) as owner, _connect(address, NOBODY) as stranger:
+                assert stranger.recv(1) == b"", address
+                assert select.select([owner], [], [], 0)[0] == [], address
+            ports.add(port)
+    assert ports >= {53, 2379, 2380, 6443, 7070, 7071, 8404, 10249, 10250}
+
+
+def test_a_fault_needs_the_token(kubeconfig: Path) -> None:
+    state = _state(kubeconfig)
+    fault = json.dumps({"fault": "clock-offset", "at": 0, "offset": 0.001, "target": {"select": "control-plane"}})
+    for prefix, is_injected in (("", False), ("wrong ", False), (f"{state['token']} ", True)):
+        with socket.create_connection(Address.parse(state["chaos"]), timeout=10) as keeper:
+            keeper.sendall(f"{prefix}{fault}\n".encode())
+            assert bool(keeper.recv(1)) == is_injected
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="only root can act as another user")
+def test_dns_ignores_datagrams_of_other_users(kubeconfig: Path) -> None:
+    server = Address(_state(kubeconfig)["nodes"][0]["address"], 53)
+    with _connect(server, NOBODY, socket.SOCK_DGRAM) as stranger, _connect(server, 0, socket.SOCK_DGRAM) as owner:
+        for client in (stranger, owner):
+            client.send(query("kubernetes.default.svc.cluster.local"))
+        assert owner.recv(512)
+        assert select.select([stranger], [], [], 0)[0] == []
