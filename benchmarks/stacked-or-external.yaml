@@ -4,7 +4,7 @@ name: stacked-or-external
 question: What does each failure cost the users of a cluster, with stacked and with external etcd?
 measure: comparison
 of: [stacked-3, external-3]
-rounds: 10
+rounds: 11
 full_rounds: 2
 pace: 0.4
 failures:

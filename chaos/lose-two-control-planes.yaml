@@ -8,8 +8,8 @@ topologies: [stacked-3, external-3]
 tuned_for: fast
 duration: 14s
 workloads:
-  - {type: register, clients: 8, rate: 160, keys: 10}
-  - {type: create, clients: 8, rate: 80}
+  - {type: register, clients: 8, rate: 70, keys: 10}
+  - {type: create, clients: 8, rate: 50}
 faults:
   - {fault: kill, target: {select: control-plane, take: majority}, at: 3s, for: 5s}
 expect:

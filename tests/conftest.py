@@ -6,13 +6,14 @@ every time.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Sequence
 
 import pytest
 import trio
 
 from ha.world.sim.clock import SimClock
 from ha.world.sim.scheduling import deterministic
+from tests import machine
 from tests.fakes.world import FakeWorld
 
 
@@ -25,6 +26,12 @@ def autojump_clock() -> SimClock:
 async def world(autojump_clock: SimClock) -> AsyncIterator[FakeWorld]:
     async with FakeWorld(seed=1) as world:
         yield world
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)  # first, so that the wait does not count towards the timeout
+def pytest_runtest_protocol() -> Generator[None, object, object]:
+    with machine.shared():
+        return (yield)
 
 
 def pytest_collection_modifyitems(items: Sequence[pytest.Item]) -> None:

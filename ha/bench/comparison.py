@@ -11,15 +11,12 @@ computes how often machines that fail independently stop a topology (`reliabilit
 from __future__ import annotations
 
 import shutil
-import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
-from multiprocessing import get_context
-from multiprocessing.pool import Pool
 from pathlib import Path
-from statistics import median
+from statistics import median_high
 
 import msgspec
 import numpy as np
@@ -28,6 +25,7 @@ from numpy.typing import NDArray
 
 from ha.bench import machine_pairs, outages, reliability, short_rounds
 from ha.bench.measure import CannotMeasureError, Listener, Session, rotated
+from ha.bench.pool import process_pool
 from ha.cluster.cluster import NotReadyError
 from ha.cluster.view import NoLeaderSeenError
 from ha.experiment import environment, processes, simulation
@@ -246,19 +244,14 @@ def _run_real(
 
 
 def _only_failovers(step: _Step, finished: Sequence[_Figures]) -> _Step:
-    """Drop the failures that take long in real time: sequences of faults, and those that stop writes until repair."""
+    """Drop the failures that stop writes until repair. Their outage only measures the duration of the fault."""
     survived = {
         (run.topology, run.experiment)
         for figures in finished
         for run in figures.runs
         if "write" in run.outages and not run.outages["write"].until_repair
     }
-    failovers = [
-        one
-        for one in step.scenarios
-        if (one.topology.name, one.experiment.name) in survived
-        and len({fault.at_s for fault in one.experiment.faults}) == 1
-    ]
+    failovers = [one for one in step.scenarios if (one.topology.name, one.experiment.name) in survived]
     return msgspec.structs.replace(step, scenarios=failovers)
 
 
@@ -281,16 +274,11 @@ def _run_full(step: _Step, directory: Path, keep: Callable[[Run, Path], None], r
 
 
 def _run_simulated(session: Session[_Figures], steps: Sequence[_Step]) -> None:
-    with _pool(session.jobs) as pool:
+    with process_pool(session.jobs) as pool:
         results = pool.imap(_simulate, steps)
         for step in steps:
             session.listener.step(session.done, session.total, step.name)
             session.record(0, step.name, next(results))
-
-
-def _pool(jobs: int) -> Pool:
-    """Start worker processes. They ignore Ctrl-C, because this process ends them."""
-    return get_context("spawn").Pool(jobs, signal.signal, (signal.SIGINT, signal.SIG_IGN))
 
 
 def _simulate(step: _Step) -> _Figures:
@@ -306,7 +294,7 @@ def _simulate(step: _Step) -> _Figures:
 
 def _run_last_step(session: Session[_Figures], shapes: Sequence[Topology]) -> None:
     session.listener.step(session.done, session.total, _LAST_STEP)
-    with _pool(session.jobs) as pool:
+    with process_pool(session.jobs) as pool:
         others = pool.map_async(_simulate_other, _OTHER_EXPERIMENTS)
         pairs = machine_pairs.simulate(shapes, pool)
         session.record(0, _LAST_STEP, _Figures(pairs=pairs, other_runs=others.get()))
@@ -391,14 +379,15 @@ def _differences(
     random = np.random.default_rng(1)
 
     def resampled(lengths_s: Sequence[float]) -> NDArray[np.float64]:
-        medians: NDArray[np.float64] = np.median(random.choice(lengths_s, (_RESAMPLES, len(lengths_s))), axis=1)
+        samples = random.choice(lengths_s, (_RESAMPLES, len(lengths_s)))
+        medians: NDArray[np.float64] = np.quantile(samples, 0.5, axis=1, method="higher")  # as in the table
         return medians
 
     for row in rows:
         first, second = (_longest_s(runs, name, row.experiments[name]) for name in topologies)
         for group in (name for name in first if len(second.get(name, [])) > 1 and len(first[name]) > 1):
             low_s, high_s = np.percentile(resampled(second[group]) - resampled(first[group]), [2.5, 97.5]).tolist()
-            middle_s = median(second[group]) - median(first[group])
+            middle_s = median_high(second[group]) - median_high(first[group])
             yield Difference(title=row.title, group=group, median_s=middle_s, low_s=low_s, high_s=high_s)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from multiprocessing import cpu_count
 from pathlib import Path
@@ -58,7 +59,12 @@ def _with_options(spec: object, arguments: argparse.Namespace) -> Comparison:
         failures=spec.failures[:_QUICK_FAILURES] if arguments.quick else spec.failures,
     )
     problems = Problems("")
-    changed.check({}, problems.report)
+
+    def report(field: str, message: str, *, allowed: str = "", near: str = "") -> None:
+        """Name the argument of the command, not the field of the benchmark file."""
+        problems.report(re.sub(r"^of\[\d+\]", "TOPOLOGY", field), message, allowed=allowed, near=near)
+
+    changed.check({}, report)
     problems.raise_any()
     return changed
 

@@ -69,7 +69,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
         if not lengths_s or max(lengths_s) == min(lengths_s):
             return ""
         longest = text.seconds(max(lengths_s))
-        return f"{text.seconds(min(lengths_s))} to {longest}" if min(lengths_s) else f"max {longest}"
+        shortest = text.seconds(min(lengths_s)).removesuffix(" " + longest.split()[-1])  # a shared unit appears once
+        return f"{shortest} to {longest}" if min(lengths_s) else f"max {longest}"
 
     def __str__(self) -> str:
         return f"{self.summary} ({self.spread})" if self.spread and not self.until_repair else self.summary

@@ -8,7 +8,10 @@ import shutil
 import subprocess
 import sys
 import time
+from contextlib import nullcontext
 from pathlib import Path
+
+from tests import machine
 
 COMMAND = [sys.executable, "-m", "ha.cli.main"]
 
@@ -29,11 +32,15 @@ def ha(
     )
 
 
-def passing_run(file: str | Path, directory: Path, *, seed: int) -> dict:
-    """Return the result of a run that must pass. Repeat it if other tests kept the machine too busy for a verdict."""
-    for _ in range(4):
+def passing_run(file: str | Path, directory: Path, *, seed: int, alone: bool = False) -> dict:
+    """Return the result of a run that must pass. With `alone`, no other test runs at the same time.
+
+    If the machine was too busy for a verdict, retry alone.
+    """
+    for attempt in range(3):
         shutil.rmtree(directory, ignore_errors=True)
-        done = ha("run", file, "--json", "--seed", str(seed), "--out", directory)
+        with machine.exclusive() if alone or attempt else nullcontext():
+            done = ha("run", file, "--json", "--seed", str(seed), "--out", directory)
         if done.returncode != 3 or "too busy" not in done.stdout + done.stderr:
             break
     assert done.returncode == 0, done.stdout + done.stderr

@@ -11,7 +11,7 @@ from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
 from tests.unit.balancer.test_haproxy import haproxy_binary
 
-pytestmark = [pytest.mark.e2e, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
 SCENARIO = """
 apiVersion: ha/v1
@@ -55,12 +55,12 @@ OTHERS = {
     - {fault: partition, target: control-plane-1, from: load-balancer, at: 1s, for: 2s}
     - {fault: delay, latency: 20ms, target: load-balancer, from: control-plane, at: 4s, for: 1s}
     - {fault: bandwidth, bytes_per_s: 100000, target: load-balancer, from: control-plane, at: 5s, for: 1s}
-    - {fault: refuse, target: control-plane-2, from: load-balancer, at: 6500ms, for: 500ms}
-    - {fault: reset, target: load-balancer, from: control-plane, at: 8s}
+    - {fault: refuse, target: control-plane-2, from: load-balancer, at: 6500ms, for: 2s}
+    - {fault: reset, target: load-balancer, from: control-plane, at: 7s}  # only new connections are refused
     - {fault: partition, target: etcd-1, from: control-plane, at: 9s, for: 1s}
     - {fault: delay, latency: 20ms, target: etcd-1, from: control-plane, at: 10500ms, for: 1s}
     - {fault: bandwidth, bytes_per_s: 100000, target: etcd-1, from: control-plane, at: 12s, for: 1s}
-    - {fault: refuse, target: etcd-1, from: control-plane, at: 13500ms, for: 500ms}
+    - {fault: refuse, target: etcd-1, from: control-plane, at: 13500ms, for: 1s}
     - {fault: reset, target: etcd-1, from: control-plane, at: 13600ms}
 """,
 }

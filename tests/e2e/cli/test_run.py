@@ -17,16 +17,15 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
 
 @pytest.fixture(scope="module")
-def default_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict[str, object], Path, float]:
-    """The result, the run directory and the duration of one default run."""
+def default_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict[str, object], Path]:
+    """The result and the run directory of one default run."""
     directory = tmp_path_factory.mktemp("run") / "stacked-3"
-    begun = time.monotonic()
-    result = passing_run("topologies/stacked-3.yaml", directory, seed=1)
-    return result, directory, time.monotonic() - begun
+    result = passing_run("topologies/stacked-3.yaml", directory, seed=1, alone=True)
+    return result, directory
 
 
-def test_default_run_passes_with_evidence(default_run: tuple[dict, Path, float]) -> None:
-    result, directory, _ = default_run
+def test_default_run_passes_with_evidence(default_run: tuple[dict, Path]) -> None:
+    result, directory = default_run
     assert result["verdict"] == "pass"
     assert result["checks"]["linearizable"] is True
     assert result["checks"]["lost_writes"] == 0
@@ -41,17 +40,17 @@ def test_default_run_passes_with_evidence(default_run: tuple[dict, Path, float])
 
 
 def test_fault_hits_the_leader_and_recovery_is_measured(
-    default_run: tuple[dict, Path, float],
+    default_run: tuple[dict, Path],
 ) -> None:
-    result, _, _ = default_run
+    result, _ = default_run
     (victim,) = result["faults"][0]["nodes"]
     assert victim.startswith("control-plane-")
     for phase in ("load_balancer_detection", "raft_election", "first_write", "node_not_ready"):
         assert result["recovery"][phase] > 0, phase
 
 
-def test_run_directory_is_complete(default_run: tuple[dict, Path, float]) -> None:
-    result, directory, _ = default_run
+def test_run_directory_is_complete(default_run: tuple[dict, Path]) -> None:
+    result, directory = default_run
     assert json.loads((directory / "result.json").read_text()) == result
     assert ET.parse(directory / "junit.xml").getroot().get("failures") in (None, "0")
     report = (directory / "report.html").read_text()
@@ -63,13 +62,13 @@ def test_run_directory_is_complete(default_run: tuple[dict, Path, float]) -> Non
     assert (directory / "logs" / "control-plane-1" / "etcd.log").is_file()
 
 
-def test_no_process_stays_behind(default_run: tuple[dict, Path, float]) -> None:
-    _, directory, _ = default_run
+def test_no_process_stays_behind(default_run: tuple[dict, Path]) -> None:
+    _, directory = default_run
     assert processes_of(directory) == []
 
 
-def test_report_command_shows_the_same_result(default_run: tuple[dict, Path, float]) -> None:
-    result, directory, _ = default_run
+def test_report_command_shows_the_same_result(default_run: tuple[dict, Path]) -> None:
+    result, directory = default_run
     again = ha("report", directory, "--json")
     assert again.returncode == 0, again.stderr
     assert json.loads(again.stdout) == result

@@ -135,7 +135,7 @@ topology:
   name: never-ready
   nodes: [{role: etcd, count: 2}]
   etcd: {topology: external}
-  timings: {etcd_election: 2h}
+  timings: {etcd_heartbeat: 10m, etcd_election: 2h}
 experiment: store-cold-restart
 world: sim
 seed: 1

@@ -51,12 +51,12 @@ def test_answer_comes_first_and_the_commands_last() -> None:
 def test_matrix_shows_outage_range_and_machines() -> None:
     words = page().words
     assert "down until repair 3 rounds · 2 control planes" in words
-    assert "165 ms 150 ms to 180 ms · 3 rounds · 1 etcd machine" in words
+    assert "165 ms 150 to 180 ms · 3 rounds · 1 etcd machine" in words
 
 
 def test_each_failure_shows_failed_requests_and_redundancy() -> None:
     words = page().words
-    assert "Reads 198 ms (180 ms to 216 ms) 15 of 600 failed" in words
+    assert "Reads 198 ms (180 to 216 ms) 15 of 600 failed" in words
     assert words.count("full redundancy 500 ms 500 ms") == len(FAILURES)
 
 

@@ -75,9 +75,9 @@ def test_an_experiment_is_tuned_and_leaves_time_to_recover_from_the_last_fault(n
 
 def test_the_default_experiment_makes_more_than_a_thousand_writes_in_15_seconds() -> None:
     spec = experiment("kill-etcd-leader")
-    creations = next(w for w in spec.workloads if w.type == "create")
-    assert creations.rate_per_s is not None
-    assert creations.rate_per_s * spec.duration_s > 1100
+    rates_per_s = {one.type: one.rate_per_s or 0 for one in spec.workloads}
+    writes_per_s = rates_per_s["create"] + rates_per_s["register"] / 2  # the other half are reads and conflicts
+    assert writes_per_s * spec.duration_s > 1100
     assert spec.duration_s <= 15
 
 

@@ -1,0 +1,46 @@
+"""A readers-writer lock on the machine, across the processes of pytest-xdist.
+
+Every test holds it shared. A test that needs all cores holds it exclusively, and the other workers pause between two
+tests. ``flock`` lets readers overtake a waiting writer, so both take a second lock first: the turnstile.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from fcntl import LOCK_EX, LOCK_SH, LOCK_UN, flock
+from pathlib import Path
+
+# Any two paths that all workers know will do. These two need no cleanup.
+_LOCK = os.open(__file__, os.O_RDONLY)
+_TURNSTILE = os.open(Path(__file__).parent, os.O_RDONLY)
+
+
+@contextmanager
+def shared() -> Iterator[None]:
+    """Wait until no test needs the whole machine."""
+    _acquire(LOCK_SH)
+    try:
+        yield
+    finally:
+        flock(_LOCK, LOCK_UN)
+
+
+@contextmanager
+def exclusive() -> Iterator[None]:
+    """Wait until the other running tests have ended, and keep new ones from starting."""
+    flock(_LOCK, LOCK_UN)  # otherwise two callers would wait for each other
+    _acquire(LOCK_EX)
+    try:
+        yield
+    finally:
+        flock(_LOCK, LOCK_SH)
+
+
+def _acquire(mode: int) -> None:
+    flock(_TURNSTILE, LOCK_EX)
+    try:
+        flock(_LOCK, mode)
+    finally:
+        flock(_TURNSTILE, LOCK_UN)
