@@ -53,6 +53,7 @@ nav:
       - Questions of operators: explanation/questions.md
       - How fast is the store?: explanation/store-throughput.md
       - Checkers: explanation/checkers.md
+      - The search: explanation/search.md
       - TLS: explanation/tls.md
       - Limits: explanation/limits.md
       - Decisions: explanation/decisions.md

@@ -1,29 +1,40 @@
-"""A scoreboard of planted bugs: which checker finds each, after how many seeds, and with how many faults.
+"""A scoreboard of planted bugs: which checker finds each, how soon, and with how many faults.
 
-Each search is ``ha fuzz --mutant NAME`` on one core: it runs one seed after the other until a checker finds a
-violation. Its time is processor time, so that parallel searches do not slow each other down. The time of a
-search that finds nothing is over the limit, and counts like any other. The seeds of a successful search run a second
-time without branching, which gives the same results.
+Each search is ``ha fuzz --mutant NAME`` on one core. Its time is processor time, so that parallel searches do not skew
+the result. A search that finds nothing stops after the limit, and its time counts like any other.
+
+The reference is a search by whole runs, with the same clusters, clients and kinds of faults. Each of its cases boots,
+disturbs, heals and inspects a cluster, without monitors and small buffers. It runs in the first round only.
 """
 
 from __future__ import annotations
 
+import os  # noqa: TID251  (processor time)
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable
+from functools import partial
 from itertools import count
-from multiprocessing import get_context
 from statistics import median
 from typing import cast, get_args
 
 import msgspec
+from msgspec.structs import replace
 
 from ha.bench.measure import Measure, Measured, Session, row
-from ha.fuzz.tasks import Space, past_of
+from ha.bench.pool import process_pool
+from ha.fuzz import tasks, trial
+from ha.fuzz.cases import draw_root
+from ha.fuzz.frontier import Frontier
+from ha.fuzz.schedules import Schedules
+from ha.fuzz.tasks import Explored, Finding, Space
 from ha.history.benchmark import FigureTable
 from ha.spec import MutantName, Mutants
+from ha.world import Random
 
-_SEEDS_APART = 100_000
-"""Between the first seeds of two rounds."""
+_DISTURBANCES = 4
+"""Steps with faults in a whole run: about as many as on the longest path of a tree."""
+_REFERENCE_LIMIT_S = 30.0
+"""Whole runs never find some bugs. This limit saves hours, and can only make the reference look faster."""
 
 
 class _Task(msgspec.Struct, frozen=True):
@@ -31,105 +42,152 @@ class _Task(msgspec.Struct, frozen=True):
     mutant: str
     round: int
     within_s: float
-    shrink_s: float | None
-    """None: do not shrink the failure."""
+    shrink_s: float
+
+
+class _Search(msgspec.Struct, frozen=True):
+    """The outcome of one search. `kinds`: the checkers that found a violation in time."""
+
+    cases: int
+    virtual_s: float
+    spent_s: float
+    kinds: list[str]
 
 
 class _Figures(msgspec.Struct, frozen=True):
-    """The outcome of one search. `kinds`: the checkers that found a violation, empty without a failure."""
-
-    seeds: int
-    spent_s: float
-    kinds: list[str]
-    faults: int | None = None
-    unbranched_s: float = 0.0
-    """The time of the same seeds if each boots its own cluster."""
+    branching: _Search
+    whole_runs: _Search | None
+    faults: int | None
 
 
-def _search(task: _Task) -> tuple[_Task, _Figures]:
-    from ha.fuzz import trial  # noqa: PLC0415  (slow to import, and only workers need it)
+def _measure(task: _Task) -> tuple[_Task, _Figures]:
+    frontier = Frontier(task.space)
 
-    first, begun_s = task.round * _SEEDS_APART, trial.end_past()
-    for seed in count(first):
-        judged = trial.judge(task.space, seed)
-        if judged.kind is not None or past_of(seed + 1) != past_of(seed):
-            spent_s = trial.end_past() - begun_s
-            if judged.kind is not None or spent_s > task.within_s:
-                break
-    seeds = range(first, seed + 1)
-    if judged.kind is None or spent_s > task.within_s:
-        return task, _Figures(len(seeds), spent_s, [])
-    for again in seeds:
-        trial.judge_from_boot(task.space, again)
-    unbranched_s = trial.end_past() - begun_s - spent_s
-    faults = None
-    if task.shrink_s is not None:
-        faults = len(trial.shrink(task.space, seed, judged.kind, task.shrink_s).scenario.experiment.faults)
-    return task, _Figures(len(seeds), spent_s, judged.kinds, faults, unbranched_s)
+    def grow_tree(seed: int) -> Explored:
+        explored = tasks.explore(task.space, seed, frontier.take_root(seed))
+        frontier.add(explored)
+        return explored
+
+    branching, finding = _search(task, grow_tree, task.within_s)
+    if task.round > 0:
+        return task, _Figures(branching, None, None)
+    whole_runs, _ = _search(task, partial(_run_whole, task.space), min(task.within_s, _REFERENCE_LIMIT_S))
+    faults = None if finding is None else len(tasks.shrink(finding, task.shrink_s).scenario.experiment.faults)
+    return task, _Figures(branching, whole_runs, faults)
+
+
+def _search(task: _Task, explore: Callable[[int], Explored], limit_s: float) -> tuple[_Search, Finding | None]:
+    seeds = count(Random(f"{task.mutant}/{task.round}").getrandbits(30))
+    begun_s, cases, virtual_s = _processor_s(), 0, 0.0
+    while True:
+        explored = explore(next(seeds))
+        cases += len(explored.cases)
+        virtual_s += explored.virtual_s
+        spent_s = _processor_s() - begun_s
+        if explored.finding is not None and spent_s <= task.within_s:
+            return _Search(cases, virtual_s, spent_s, explored.finding.judged.kinds), explored.finding
+        if spent_s > limit_s:
+            return _Search(cases, virtual_s, spent_s, []), None
+
+
+def _run_whole(space: Space, seed: int) -> Explored:
+    path = draw_root(space, seed)
+    path = replace(path, past=replace(path.past, experiment=replace(path.past.experiment, internals=[])))
+    schedules = Schedules(Random(seed), path.past.topology)
+    for _ in range(_DISTURBANCES):
+        path = schedules.wait(schedules.disturb(path))
+    path = schedules.lose_minority(schedules.lose_pods(path) or path)
+    judged = trial.heal(None, path)
+    return Explored(cases=[path], virtual_s=judged.duration_s, finding=Finding(judged=judged) if judged.kinds else None)
+
+
+def _processor_s() -> float:
+    """Return the processor time of this process, and of its forks that have ended."""
+    times = os.times()
+    return times.user + times.system + times.children_user + times.children_system
 
 
 def _run(spec: Mutants, session: Session[_Figures]) -> None:
     topology = spec.topologies[spec.topology]
-    tasks = [
-        _Task(
-            Space(topology=topology, mutant=cast(MutantName, name)),
-            name,
-            i,
-            spec.within_s,
-            spec.shrink_s if i == 0 else None,
-        )
-        for i, name in session.remaining()
+    searches = [
+        _Task(Space(topology=topology, mutant=cast(MutantName, name)), name, i, spec.within_s, spec.shrink_s)
+        for i, name in sorted(session.remaining(), key=lambda step: step[1])  # spreads the slow first rounds evenly
     ]
-    for task, found in _side_by_side(tasks, session.jobs):
-        kinds = ", ".join(found.kinds) or "not found"
-        what = f"{task.mutant}: {kinds}, {found.seeds} seeds, {found.spent_s:.1f} s"
-        session.listener.step(session.done, session.total, what)
-        session.record(task.round, task.mutant, found)
+    with process_pool(session.jobs) as pool:
+        for task, found in pool.imap_unordered(_measure, searches):
+            kinds = ", ".join(found.branching.kinds) or "not found"
+            what = f"{task.mutant}: {kinds} after {found.branching.spent_s:.1f} s"
+            session.listener.step(session.done, session.total, what)
+            session.record(task.round, task.mutant, found)
 
 
-def _side_by_side(tasks: list[_Task], jobs: int) -> Iterator[tuple[_Task, _Figures]]:
-    """Search in `jobs` processes. Yields each search when it ends."""
-    with get_context("spawn").Pool(jobs) as pool:
-        yield from pool.imap_unordered(_search, tasks)
+def _cases_per_minute(searches: list[_Search]) -> float:
+    return 60 * sum(one.cases for one in searches) / sum(one.spent_s for one in searches)
+
+
+def _speed(searches: list[_Search]) -> float:
+    return sum(one.virtual_s for one in searches) / sum(one.spent_s for one in searches)
+
+
+_TOTALS: list[tuple[str, str, Callable[[list[_Search]], float], dict[str, float]]] = [
+    ("median time to find", "s", lambda searches: median(one.spent_s for one in searches), {"ratio_at_most": 0.25}),
+    ("cases per core minute", "cases", _cases_per_minute, {"ratio_at_least": 10.0}),
+    ("virtual time per core second", "s", _speed, {}),
+]
+"""Figures over all searches of the first round: name, unit, function and target."""
 
 
 def _summarize(spec: Mutants, session: Session[_Figures]) -> Measured:
     found = {name: session.figures(name) for name in session.measured}
     sizes = [float(one.faults) for rounds in found.values() for one in rounds if one.faults is not None]
-    rows = [row(name, "s", [one.spent_s for one in rounds], at_most=spec.within_s) for name, rounds in found.items()]
+    rows = [
+        row(name, "s", [one.branching.spent_s for one in rounds], at_most=spec.within_s)
+        for name, rounds in found.items()
+    ]
+    if found:
+        slowest_s = max(one.branching.spent_s for rounds in found.values() for one in rounds)
+        rows.append(row("slowest search", "s", [slowest_s], at_most=spec.within_s))
+    pairs = [(one.branching, one.whole_runs) for rounds in found.values() for one in rounds if one.whole_runs]
+    for name, unit, figure, targets in _TOTALS if pairs else []:
+        ours, reference = figure([pair[0] for pair in pairs]), figure([pair[1] for pair in pairs])
+        rows.append(row(name, unit, [ours], [reference], **targets))
     if sizes:
         rows.append(row("faults of a shrunk schedule", "faults", sizes, at_most=spec.faults_at_most))
     return Measured(rows=rows, tables=[_scoreboard(found)])
 
 
+def _time_to_find(search: _Search) -> float | str:
+    return round(search.spent_s, 1) if search.kinds else f"> {search.spent_s:.0f}"
+
+
 def _scoreboard(found: dict[str, list[_Figures]]) -> FigureTable:
     rows: list[list[str | float | int | None]] = []
     for name, rounds in found.items():
-        successes = [one for one in rounds if one.kinds]
+        successes = [one.branching for one in rounds if one.branching.kinds]
         checkers = Counter(one.kinds[0] for one in successes)
         faults = next((one.faults for one in rounds if one.faults is not None), None)
         rows.append(
             [
                 name,
-                ", ".join(checker for checker, _ in checkers.most_common()) or "none",
+                checkers.most_common(1)[0][0] if checkers else "none",
                 f"{len(successes)} of {len(rounds)}",
-                median(one.seeds for one in successes) if successes else None,
-                round(median(one.spent_s for one in successes), 1) if successes else None,
-                round(median(one.unbranched_s for one in successes), 1) if successes else None,
+                round(median(one.branching.spent_s for one in rounds), 1),
+                next((_time_to_find(one.whole_runs) for one in rounds if one.whole_runs), None),
                 faults,
             ]
         )
     return FigureTable(
-        title="Scoreboard",
-        note="Seeds and seconds of one core are medians over the rounds that found the bug.",
-        columns=["planted bug", "convicted by", "found", "seeds", "s", "s without branching", "faults when shrunk"],
+        title="Scoreboard: seconds to find each bug",
+        note="Times are processor seconds: the median of all rounds for trees, and one round for whole runs. "
+        "The checker is the most frequent one. Faults are counted after shrinking.",
+        columns=["planted bug", "checker", "found", "trees", "whole runs", "faults"],
         figures_from=2,
         rows=rows,
     )
 
 
 MEASURE = Measure(
-    reference="none; the target is the time that a search may take",
+    reference="a search by whole runs, without branches and monitors",
     figures=_Figures,
     cases=lambda spec: spec.mutants or get_args(MutantName),
     run=_run,

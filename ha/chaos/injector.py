@@ -60,6 +60,8 @@ class Injector:
         self._now_s = now_s
         self._active: list[_Active] = []
         self._count = 0
+        self._start = 0.0
+        self._entries: trio.Nursery | None = None
 
     async def run(
         self, faults: Sequence[Fault], *, load_s: float, afterwards: Callable[[], Awaitable[None]] | None = None
@@ -67,17 +69,27 @@ class Injector:
         """Run the schedule for `load_s` seconds, call `afterwards`, then undo all faults that are still in force."""
         try:
             with trio.move_on_after(load_s):
-                start = trio.current_time()
+                self._start = trio.current_time()
                 async with trio.open_nursery() as nursery:
-                    for fault in faults:
-                        random = Random(self._random.getrandbits(64))
-                        nursery.start_soon(self._run_entry, fault, random, start, load_s)
+                    self._entries = nursery
+                    self.add(faults, load_s=load_s)
                     nursery.start_soon(trio.sleep, load_s)
             if afterwards is not None:
                 await afterwards()
         finally:
             with trio.CancelScope(shield=True):
                 await self._undo_all()
+
+    def add(self, faults: Sequence[Fault], *, load_s: float) -> None:
+        """Add faults to the running schedule. Their times and `load_s` count from its start."""
+        assert self._entries is not None, "no schedule is running"
+        for fault in faults:
+            self._entries.start_soon(self._run_entry, fault, Random(self._random.getrandbits(64)), self._start, load_s)
+
+    def end(self) -> None:
+        """End the running schedule now."""
+        assert self._entries is not None, "no schedule is running"
+        self._entries.cancel_scope.cancel()
 
     async def _run_entry(self, fault: Fault, random: Random, start: float, load_s: float) -> None:
         for at_s in fault.occurrences_s(load_s):

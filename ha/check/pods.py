@@ -8,7 +8,7 @@
   nothing else can delay them: no other fault was in force, all other Nodes were Ready, and one of them accepts the
   Pods. The time counts from when the node was seen not Ready. It starts again when another fault ends, or another
   kube-controller-manager leads, because each leader counts the tolerations of Pods from its own first look. Scaled
-  Deployments are ignored.
+  Deployments are ignored. By then, the Pods that belong to the node must no longer count as ready.
 * An eviction leaves as many Pods as their disruption budget requires. Pods that have failed or were deleted otherwise
   still count, because the control plane may not have noticed that yet.
 * At the end every Deployment has all its replicas, ready, on Ready nodes.
@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from math import inf
 
 from ha.check.violation import Violation
-from ha.history import DeploymentSample, Event, LeaseChange, NodeCondition, PodChange, PodRun, PodsRunning
+from ha.history import BudgetChange, DeploymentSample, Event, LeaseChange, NodeCondition, PodChange, PodRun, PodsRunning
 from ha.history.result import FaultRecord, NodeRecord
 
 _NODE_FAULTS = ("kill", "pause", "wipe-disk")
@@ -35,7 +35,8 @@ _BUDGETED = "ReplicaSet/eviction-"
 """The owner of the Pods of the eviction workload."""
 _RELIST_S = 0.25
 """Events this close together may come from one list of Pods, which does not show their order."""
-_NOT_REPLACED = (_BUDGETED, "DaemonSet/", "Node/", "StatefulSet/", SHORT_LIVED, "ReplicaSet/replacement-")
+_OF_NODES = ("DaemonSet/", "Node/")
+_NOT_REPLACED = (_BUDGETED, *_OF_NODES, "StatefulSet/", SHORT_LIVED, "ReplicaSet/replacement-")
 """Owners whose Pods are not replaced on another node: they belong to their node, keep their identity while the node may
 still run them, or clients delete them.
 """
@@ -73,9 +74,19 @@ def deployments_unknown(events: Sequence[Event]) -> bool:
     return any(isinstance(event, DeploymentSample) and event.error for event in events)
 
 
-def exceeded_budget(events: Sequence[Event], min_available: int) -> list[Violation]:
-    """Return the evictions that left too few Pods of the eviction workload."""
-    changes = [event for event in events if isinstance(event, PodChange) and event.owner.startswith(_BUDGETED)]
+def exceeded_budgets(events: Sequence[Event]) -> list[Violation]:
+    """Return the evictions that left too few Pods. If a budget changed, its lowest `min_available` applies."""
+    budgets: dict[tuple[str, str], list[BudgetChange]] = {}
+    for event in events:
+        if isinstance(event, BudgetChange):
+            budgets.setdefault((event.namespace, event.name), []).append(event)
+    return [violation for versions in budgets.values() for violation in _exceeded_budget(events, versions)]
+
+
+def _exceeded_budget(events: Sequence[Event], versions: Sequence[BudgetChange]) -> list[Violation]:
+    min_available, since_s = min(v.min_available for v in versions), max(v.since_s for v in versions)
+    owners = {(version.namespace, owner) for version in versions for owner in version.owners}
+    changes = [e for e in events if isinstance(e, PodChange) and (e.namespace, e.owner or e.uid) in owners]
     ready_s: dict[str, float] = {}
     last: dict[str, PodChange] = {}
     evictions = []
@@ -87,7 +98,8 @@ def exceeded_budget(events: Sequence[Event], min_available: int) -> list[Violati
         last[change.uid] = change
     found, times_s = [], list(ready_s.values())
     for evicted, pod in enumerate(evictions, 1):
-        if (left := bisect_right(times_s, pod.at_s + _RELIST_S) - evicted) < min_available:
+        left = bisect_right(times_s, pod.at_s + _RELIST_S) - evicted
+        if left < min_available and pod.at_s >= since_s:
             reason = f"the eviction of Pod {pod.name} left {left} ready Pods, but the budget requires {min_available}"
             found.append(Violation(reason, at_s=pod.at_s))
     return found
@@ -194,6 +206,9 @@ def _check_lost_node(
             shown = f"not Ready since {lost_s:.1f} s; at {due_s:.1f} s {elsewhere[owner]} of {needed} ready elsewhere"
             reason = f"{lost[owner]} Pods of {owner} were not replaced when {node} was lost"
             yield Violation(reason, [shown], overdue=True, at_s=due_s)
+    staying = [pod for pod in _pods_at(events, due_s) if pod.node == node and pod.owner.startswith(_OF_NODES)]
+    if lost and (dead := [pod.name for pod in staying if pod.ready and not pod.deleted]):
+        yield Violation(f"Pod {dead[0]} is still ready although {node} is lost", overdue=True, at_s=due_s)
 
 
 def _time_limit(
@@ -253,8 +268,11 @@ def _others_ready(events: Sequence[Event], node: str, start_s: float, end_s: flo
 
 def _ready_pods(events: Sequence[Event], at_s: float) -> list[PodChange]:
     """The Pods that were ready at a time, and that a controller would replace."""
-    pods = {event.uid: event for event in events if isinstance(event, PodChange) and event.at_s <= at_s}
-    return list(filter(is_replaceable, pods.values()))
+    return list(filter(is_replaceable, _pods_at(events, at_s)))
+
+
+def _pods_at(events: Sequence[Event], at_s: float) -> list[PodChange]:
+    return list({event.uid: event for event in events if isinstance(event, PodChange) and event.at_s <= at_s}.values())
 
 
 def is_replaceable(pod: PodChange) -> bool:

@@ -118,9 +118,10 @@ class _NotReachedError(Exception):
 
 
 def _next_hit_s(fault: FaultEvent, injected: Sequence[FaultEvent]) -> float:
-    """When the same nodes were hit again."""
-    again_s = [later.at_s for later in injected if later.at_s > fault.at_s and set(later.nodes) & set(fault.nodes)]
-    return min(again_s, default=inf)
+    """Return when one of the nodes was next hit, by the same kind of fault or by one that forces a failover."""
+    kinds = {fault.fault, *_PHASES_OF}
+    later = (one for one in injected if one.attested and one.fault in kinds and one.at_s > fault.at_s)
+    return min((one.at_s for one in later if set(one.nodes) & set(fault.nodes)), default=inf)
 
 
 def _recover(injection: _Injection) -> Recovery:

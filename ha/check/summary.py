@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import get_args
 
-import numpy as np
-
 from ha.history import Operation
 from ha.history.result import OperationCounts, WatchCounts
 from ha.history.watch import WatchBegun, WatchEnded, WatchMessage, WatchRecord
@@ -72,6 +70,8 @@ def _count_watches(records: Sequence[WatchRecord]) -> WatchCounts:
 
 
 def _count(operations: Sequence[Operation]) -> OperationCounts:
+    import numpy as np  # noqa: PLC0415  (slow to import, and most commands load this module)
+
     outcomes = [operation.outcome for operation in operations]
     taken = latencies_ms(operations)
     p50, p99, highest = np.percentile(taken, [50, 99, 100]).tolist() if taken else (None, None, None)

@@ -101,7 +101,7 @@ def _violations(
     if linearizability.verdict is None and not is_overloaded:
         yield "linearizability", f"Linearizability could not be decided: {linearizability.explanation[0]}."
     broken = [claim for claim in claims if claim.held is False]
-    others = f" (and {_count(len(broken) - 1, 'other claim')} not)" if broken[1:] else ""
+    others = f" (and {_count(len(broken) - 1, 'more failed check')})" if broken[1:] else ""
     for claim in broken:
         what = "Limit broken" if claim.checker in _LIMITS else "Does not hold"
         yield claim.checker, f"{what}: {claim.expectation}; measured: {claim.measured}{others}."

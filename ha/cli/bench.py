@@ -9,14 +9,12 @@ from pathlib import Path
 
 from ha.bench.measure import CannotMeasureError, InterruptedBenchmarkError
 from ha.cli import errors
-from ha.cli.compare import run_comparison
 from ha.cli.console import progress_console, show
 from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
 from ha.history.benchmark import BenchmarkResult
-from ha.report.benchmark import closing, render, write
 from ha.report.progress import BenchmarkProgress
 from ha.spec import Benchmark
 from ha.spec.catalogue import resolve
@@ -31,12 +29,16 @@ def bench(arguments: argparse.Namespace) -> int:
     references = {**spec.references(), **spec.experiment_references()}.values()
     copy_inputs(directory, [file, *(resolve(name, relative_to=file) for name in dict.fromkeys(references))])
     if isinstance(spec, Comparison):
+        from ha.cli.compare import run_comparison  # noqa: PLC0415  (slow to import)
+
         return run_comparison(spec, arguments, directory, command(["bench", arguments.file]))
     try:
         result, is_complete = _measure(spec, arguments, directory), True
     except InterruptedBenchmarkError as interrupted:
         result, is_complete = interrupted.partial, False
         print("ha: interrupted; run the benchmark again to continue from here", file=sys.stderr)
+    from ha.report.benchmark import closing, render, write  # noqa: PLC0415  (the memory benchmark would count it)
+
     write(result, directory)
     if arguments.json:
         show_json(result)

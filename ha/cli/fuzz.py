@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from functools import partial
 from multiprocessing import cpu_count
 from pathlib import Path
 from secrets import randbelow
+from tempfile import TemporaryFile
 
 import msgspec
 import trio
@@ -20,8 +22,9 @@ from ha.cli.repeat import command
 from ha.fuzz.dask import ClusterError, cluster
 from ha.fuzz.search import Failure, Limits, Tally, search
 from ha.fuzz.tasks import Space
-from ha.fuzz.workers import Workers, processes
-from ha.report.fuzz import SearchProgress, summary
+from ha.fuzz.workers import WorkerLostError, Workers, processes
+from ha.mutants import registry
+from ha.report.fuzz import SearchProgress, family_section, summary
 from ha.spec.load import load_scenario, load_topology
 
 _BUDGET_S = 60.0
@@ -33,9 +36,11 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     topology: str
     first_seed: int
     seeds: int
+    cases: int
+    healed: int
     inconclusive: int
     wall_s: float
-    seeds_per_s: float
+    cases_per_s: float
     virtual_s: float
     struck: int
     """Faults that took effect."""
@@ -46,16 +51,18 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
 
 def fuzz(arguments: argparse.Namespace) -> int:
     if arguments.out is not None and arguments.out.suffix != ".yaml":
-        raise CommandError(f"--out: the file of the failure must end in .yaml: {arguments.out}", errors.BAD_INPUT)
+        raise CommandError(f"--out: the file name must end in .yaml: {arguments.out}", errors.BAD_INPUT)
     space = Space(
         topology=load_topology(arguments.topology, engine=arguments.engine, world="sim"), mutant=arguments.mutant
     )
+    _check_mutant(space)
     limits = Limits(
         first_seed=randbelow(2**31) if arguments.seed is None else arguments.seed,
         seeds=arguments.seeds,
         budget_s=_BUDGET_S if arguments.budget is None and arguments.seeds is None else arguments.budget,
         keep_going=arguments.keep_going,
     )
+    _check_writable(arguments.out or Path(f"repro-{limits.first_seed}.yaml"))
     tally = Tally()
     interrupted = False
     try:
@@ -67,8 +74,31 @@ def fuzz(arguments: argparse.Namespace) -> int:
     if arguments.json:
         show_json(_found(space, limits, tally, interrupted=interrupted))
     else:
-        print(*summary(space.topology.name, limits, tally, interrupted=interrupted, repeat=_repeat), sep="\n")
+        print(*summary(space.topology.name, limits, tally, interrupted=interrupted, command=command), sep="\n")
     return errors.INTERRUPTED if interrupted else _exit_code(tally)
+
+
+def _check_mutant(space: Space) -> None:
+    """Raise CommandError if the topology lacks the component of the mutant."""
+    if space.mutant is None:
+        return
+    component = registry()[space.mutant].component
+    if component == "raft" and space.topology.etcd.engine == "pysyncobj-stock":
+        raise CommandError(f"--mutant {space.mutant} needs --engine pysyncobj", errors.BAD_INPUT)
+    if space.topology.store_alone and component not in ("raft", "etcd"):
+        message = f"--mutant {space.mutant}: {space.topology.name} has no {component}; try stacked-3"
+        raise CommandError(message, errors.BAD_INPUT)
+
+
+def _check_writable(path: Path) -> None:
+    """Raise CommandError if the path is not writable, so that a long search does not lose its result."""
+    try:
+        if path.exists():
+            path.open("a").close()
+        TemporaryFile(dir=next(parent for parent in path.absolute().parents if parent.exists())).close()
+    except OSError as error:
+        message = f"cannot write {path}: {error.strerror}; choose another file with --out"
+        raise CommandError(message, errors.BAD_INPUT) from error
 
 
 async def _search(space: Space, limits: Limits, tally: Tally, arguments: argparse.Namespace) -> None:
@@ -80,10 +110,6 @@ async def _search(space: Space, limits: Limits, tally: Tally, arguments: argpars
             await search(space, limits, workers=workers, tally=tally, listener=progress, write=write)
             tally.failures = [await _with_replay(workers, failure) for failure in tally.failures]
             nursery.cancel_scope.cancel()
-
-
-def _repeat(repro: str) -> str:
-    return command(["run", repro])
 
 
 def _write(out: Path | None, number: int, failure: Failure, text: str) -> Path:
@@ -100,12 +126,18 @@ async def _with_replay(workers: Workers, failure: Failure) -> Failure:
     """Write the replay of a repro file next to it. Return the failure with the path of the replay."""
     from ha.live import replay  # noqa: PLC0415  (slow to import)
 
-    if failure.repro is None or failure.verdict == "defect":
+    if failure.repro is None or not failure.tried or failure.verdict == "defect":
         return failure
     path = Path(failure.repro).with_suffix(".html")
     scenario = load_scenario(failure.repro, None).scenario
-    path.write_text(await workers.call(replay.simulate, scenario, _repeat(failure.repro)), encoding="utf-8")
-    return msgspec.structs.replace(failure, replay=str(path))
+    repeat = command(["run", failure.repro])
+    try:
+        page, until_s = await workers.call(replay.simulate, scenario, repeat, family_section(failure.family))
+    except WorkerLostError as error:
+        print(f"ha: note: {path} was not written: {error}", file=sys.stderr)
+        return failure
+    path.write_text(page, encoding="utf-8")
+    return msgspec.structs.replace(failure, replay=str(path), until_s=until_s)
 
 
 def _found(space: Space, limits: Limits, tally: Tally, *, interrupted: bool) -> Found:
@@ -113,9 +145,11 @@ def _found(space: Space, limits: Limits, tally: Tally, *, interrupted: bool) -> 
         topology=space.topology.name,
         first_seed=limits.first_seed,
         seeds=tally.seeds,
+        cases=tally.cases,
+        healed=tally.healed,
         inconclusive=tally.inconclusive,
         wall_s=round(tally.wall_s, 3),
-        seeds_per_s=round(tally.seeds / tally.wall_s, 3) if tally.wall_s else 0.0,
+        cases_per_s=round(tally.cases / tally.wall_s, 3) if tally.wall_s else 0.0,
         virtual_s=round(tally.virtual_s, 3),
         struck=tally.attested_faults,
         features=len(tally.features),
@@ -127,4 +161,4 @@ def _found(space: Space, limits: Limits, tally: Tally, *, interrupted: bool) -> 
 def _exit_code(tally: Tally) -> int:
     if any(failure.verdict == "fail" for failure in tally.failures):
         return errors.FAILED
-    return errors.OK if tally.seeds > tally.inconclusive and not tally.failures else errors.INCONCLUSIVE
+    return errors.OK if tally.healed > tally.inconclusive and not tally.failures else errors.INCONCLUSIVE

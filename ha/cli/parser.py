@@ -116,7 +116,7 @@ def _compare(commands: _Commands[argparse.ArgumentParser]) -> None:
         "comparison.csv. Exit code: 0 finished, 1 a run violated an invariant, 2 bad input, 3 no result.",
     )
     parser.add_argument("topologies", nargs="+", metavar="TOPOLOGY", help="a file or a catalogue name (see ha list)")
-    parser.add_argument("--rounds", type=_positive, metavar="N", help="how often to inject each failure (default: 10)")
+    parser.add_argument("--rounds", type=_positive, metavar="N", help="how often to inject each failure (default: 11)")
     parser.add_argument("--quick", action="store_true", help="one round of the four most important failures")
     parser.add_argument("--world", choices=get_args(WorldName), help="sim: in virtual time (default: real)")
     _cluster_options(parser)
@@ -184,14 +184,19 @@ def _chaos(commands: _Commands[argparse.ArgumentParser]) -> None:
         "Exit code: 0 it took effect and was undone, 3 without evidence.",
         epilog="A target is a node, a role, etcd-leader and so on, as in experiments.",
     )
+    parser.add_argument("--name", help="the cluster (default: the only one)")
+    add_fault_arguments(parser, until="Ctrl-C")
+
+
+def add_fault_arguments(parser: argparse.ArgumentParser, *, until: str) -> None:
+    """Add the arguments that describe a fault. `until`: when it ends by default."""
     parser.add_argument("fault", choices=get_args(FaultName), metavar="FAULT", help="see 'ha list faults'")
     parser.add_argument("target", metavar="TARGET", help="the nodes that it hits")
-    parser.add_argument("--name", help="the cluster (default: the only one)")
     parser.add_argument("--component", choices=get_args(Component), help="hit only this process of each node")
     parser.add_argument("--take", choices=("one", "minority", "majority", "all"), help="how many of the matching nodes")
     parser.add_argument("--direction", choices=get_args(Direction), help="partition: which traffic is cut")
     parser.add_argument("--from", dest="source", metavar="TARGET", help="link faults: the nodes at the other end")
-    parser.add_argument("--for", metavar="TIME", help="how long the fault lasts (default: until Ctrl-C)")
+    parser.add_argument("--for", metavar="TIME", help=f"how long the fault lasts (default: until {until})")
     for name, meaning in _FAULT_FIELDS.items():
         faults = ", ".join(fault for fault, fields in FAULT_KINDS.items() if name in fields.required + fields.optional)
         parser.add_argument(f"--{name.replace('_', '-')}", dest=name, metavar=name.upper(), help=f"{faults}: {meaning}")
@@ -203,7 +208,7 @@ def _fuzz(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser = commands.add_parser(
         "fuzz",
         help="search for faults that break the cluster",
-        description="Simulate random clusters, clients and faults, one case per seed, and run every checker on each. "
+        description="Simulate random clusters, clients and faults. Each seed grows a tree of short cases. "
         "The first failure ends the search: it is shrunk and written to a file that repeats it (ha run FILE). Exit "
         "code: 0 nothing found, 1 a failure, 2 bad input, 3 inconclusive.",
     )
@@ -230,8 +235,8 @@ def _replay(commands: _Commands[argparse.ArgumentParser]) -> None:
         "replay",
         help="simulate a scenario up to a given time, and inspect the cluster",
         description="Simulate a scenario up to a given time. Show the state of every component and the logs of the "
-        "etcd members side by side. Then read commands: step, logs, continue, quit. They do not change the run. "
-        "Exit code after continue: 0 passed, 1 failed, 2 bad input, 3 inconclusive.",
+        "etcd members side by side. Then read commands: step, logs, kubectl, what-if, continue, quit. "
+        "They do not change the run. Exit code after continue: 0 passed, 1 failed, 2 bad input, 3 inconclusive.",
     )
     parser.add_argument("file", help="a scenario, such as one that ha fuzz wrote, a topology or an experiment")
     parser.add_argument("--until", type=_duration, required=True, metavar="9.3s", help="virtual time at which to stop")

@@ -1,122 +1,178 @@
-"""Simulates scenarios that have a common past, and simulates that past once.
+"""Simulates scenarios that start alike, and runs their common past only once.
 
-Scenarios with the same seed, cluster and clients are equal until the faults begin. A process simulates them up to that
-moment and waits. For each scenario it forks, which copies the simulated cluster within milliseconds, and the copy
-continues with the faults of that scenario. The result is the same as without a fork, event by event.
+A paused simulation is a process that waits. To continue, it forks, which copies the simulated cluster within
+milliseconds. The result is the same as without a fork, event by event.
 
-Two scenarios run without a fork: the first with a control plane, and the first without one. They fill the caches of the
-interpreter and the libraries, which every fork would otherwise fill again.
-
-At any time there is one waiting process, and one that continues. Both die with the process that started them.
+The waiting processes form a chain. The first waits at the start of the load, and each later one is a fork of its
+predecessor. All share one pipe, which only the last one reads. For a new scenario, the simulator shortens the chain
+until its last state is one that the scenario also reaches. Each process dies with its parent, so none can leak.
 """
 
 from __future__ import annotations
 
 import gc
 import os  # noqa: TID251  (fork)
+import signal
+import traceback
+from collections.abc import Collection
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 from threading import active_count  # noqa: TID251  (a process with threads must not fork)
-from typing import NoReturn
+from typing import NamedTuple, NoReturn, cast
 
 import msgspec
 
+from ha.experiment.monitors import RareState
 from ha.experiment.simulation import run_scenario
+from ha.experiment.steering import Course, Pause, stages
 from ha.history.result import Run
 from ha.spec import Scenario
 from ha.world.real.lifeline import die_with_parent
 from ha.world.sim import fork
 
+PROCESSES_MAX = 12
+"""The maximum length of a chain. When the chain is full, a new process replaces the last one."""
+
+
+class _Waiting(NamedTuple):
+    at_s: float
+    past: bytes
+
 
 class BranchingSimulator:
-    """Simulates one scenario at a time. Keeps the past of the last one for the next."""
+    """Simulates one scenario at a time. Raises what `run_scenario` raises, and ChildProcessError if a fork dies."""
 
-    def __init__(self) -> None:
-        self._common: bytes | None = None
-        self._past: _Past | None = None
-        self._warmed: set[bool] = set()
-        """The values of `Topology.store_alone` that this process has simulated itself."""
+    def __init__(self, *, limit_s: float = 0.0) -> None:
+        """`limit_s`: the CPU time after which a fork is killed. 0: no limit."""
+        self._limit_s = limit_s
+        self._chain: list[_Waiting] = []
+        self._first: tuple[int, Connection] | None = None
+        self._is_warm = False
+        self.virtual_s = 0.0
+        """The virtual time that forks have simulated. A common past counts once."""
 
     def run(self, scenario: Scenario, *, seed: int) -> Run:
-        """Return the result of `run_scenario`, and raise what it raises."""
-        if scenario.topology.store_alone not in self._warmed:
-            self._warmed.add(scenario.topology.store_alone)
+        """Return the result of `run_scenario`.
+
+        Without a chain or `limit_s`, the first scenario runs in this process. That fills caches, which later forks
+        inherit. Later scenarios run here too while the process has other threads.
+        """
+        if not self._chain and not self._limit_s and (not self._is_warm or active_count() > 1):
+            self._is_warm = True
             return run_scenario(scenario, seed=seed)[0]
-        common = _common_part(scenario, seed)
-        if common != self._common:
-            self.close()
-            self._common = common
-            self._past = _Past(scenario, seed) if active_count() == 1 else None
-        run = None if self._past is None else self._past.follow(scenario)
-        return run_scenario(scenario, seed=seed)[0] if run is None else run
-
-    def close(self) -> None:
-        """End the waiting process."""
-        if self._past is not None:
-            self._past.close()
-        self._common = self._past = None
-
-
-def _common_part(scenario: Scenario, seed: int) -> bytes:
-    """Return everything that affects a simulation before its faults begin."""
-    experiment = scenario.experiment
-    parts = (seed, scenario.mutant, scenario.topology, experiment.workloads, experiment.observe_s)
-    return msgspec.json.encode(parts)
-
-
-class _Past:
-    """A process that waits at the moment when the faults begin."""
-
-    def __init__(self, scenario: Scenario, seed: int) -> None:
-        self._connection, theirs = Pipe()
-        parent = os.getpid()
-        self._pid = os.fork()
-        if self._pid == 0:
-            self._connection.close()
-            _simulate(scenario, seed, theirs, parent)
-        theirs.close()
-
-    def follow(self, scenario: Scenario) -> Run | None:
-        """Return the result of the scenario, or None if a simulation failed or never came to its faults."""
-        try:
-            self._connection.send(scenario)
-            run: Run = self._connection.recv()
-        except (EOFError, OSError):
-            return None
+        run = self._follow(Course(scenario), seed)
+        assert isinstance(run, Run), "a course without until_s never pauses"
         return run
 
+    def pause(
+        self, scenario: Scenario, *, seed: int, at_s: float, rare_states: Collection[RareState] = (), keep: bool = True
+    ) -> Pause | Run:
+        """Simulate a scenario with branches until `at_s`, or until it reaches one of `rare_states`.
+
+        Pass `keep=False` if the starting state is not needed again. That saves a fork.
+        Returns a Run if the cluster does not come up. The process must not have other threads.
+        """
+        assert scenario.branches, "only a scenario with branches can pause"
+        return self._follow(Course(scenario, at_s, rare_states), seed, keep=keep)
+
     def close(self) -> None:
-        self._connection.close()  # the process ends when it reads the end of the pipe
-        os.waitpid(self._pid, 0)
+        """End all processes."""
+        if self._first is not None:
+            pid, connection = self._first
+            connection.close()  # each process ends when it reads the end of the pipe
+            os.waitpid(pid, 0)
+        self._first = None
+        self._chain.clear()
 
-
-def _simulate(scenario: Scenario, seed: int, connection: Connection, parent: int) -> NoReturn:
-    """Simulate the past, and in forks of this process each future. Failures show when the caller simulates again."""
-    is_future = False
-
-    def next_future() -> Scenario:
-        nonlocal is_future
-        gc.freeze()  # so that the collections of a future leave the shared memory alone
+    def _follow(self, course: Course, seed: int, *, keep: bool = True) -> Pause | Run:
+        scenario = course.scenario
+        if not self._chain or self._chain[0].past != _past(scenario, seed, 0.0):
+            self._boot(scenario, seed)
+            if isinstance(never_up := self._receive(scenario, seed), Run):
+                return never_up
+        assert self._first is not None, "_boot has started the first process"
+        end_s = min(course.until_s, scenario.experiment.duration_s)
         while True:
-            try:
-                future: Scenario = connection.recv()
-            except EOFError:
-                os._exit(0)
-            past = os.getpid()
-            pid = fork()
-            if pid == 0:
-                die_with_parent(past)
-                is_future = True
-                return future
-            if os.waitpid(pid, 0)[1] != 0:
-                os._exit(1)
+            at_s, past = self._chain[-1]
+            if len(self._chain) < PROCESSES_MAX and at_s <= end_s and past == _past(scenario, seed, at_s):
+                break
+            self._chain.pop()
+            self._first[1].send(None)
+        forks = keep or len(self._chain) == 1
+        if not forks:
+            self._chain.pop()
+        self._first[1].send((course, forks))
+        reply = self._receive(scenario, seed)
+        reached_s = reply.at_s if isinstance(reply, Pause) else reply.result.duration_s - reply.result.ready_s
+        self.virtual_s += reached_s - at_s
+        return reply
 
-    code = 1
+    def _boot(self, scenario: Scenario, seed: int) -> None:
+        self.close()
+        ours, theirs = Pipe()
+        parent = os.getpid()
+        pid = os.fork()
+        if pid == 0:
+            ours.close()
+            _simulate(scenario, seed, theirs, parent, self._limit_s)
+        theirs.close()
+        self._first = pid, ours
+
+    def _receive(self, scenario: Scenario, seed: int) -> Pause | Run:
+        assert self._first is not None, "_boot has started the first process"
+        try:
+            reply: Pause | Run | Exception = self._first[1].recv()
+        except (EOFError, OSError) as error:
+            self.close()
+            raise ChildProcessError("a forked simulation process died") from error
+        if isinstance(reply, Exception):
+            raise reply
+        if isinstance(reply, Pause):
+            self._chain.append(_Waiting(reply.at_s, _past(scenario, seed, reply.at_s)))
+        return reply
+
+
+def _past(scenario: Scenario, seed: int, at_s: float) -> bytes:
+    """Return everything that affects a simulation before this time of its load."""
+    experiment = scenario.experiment
+    begun = [stage for stage in stages(scenario) if stage.at_s < at_s]
+    times_s = [fault.occurrences_s(experiment.duration_s) for stage in begun for fault in stage.faults]
+    is_steered = bool(begun and scenario.branches)
+    settings = (experiment.workloads, experiment.observe_s, experiment.internals)
+    return msgspec.json.encode((seed, scenario.mutant, scenario.topology, settings, is_steered, begun, times_s))
+
+
+def _simulate(scenario: Scenario, seed: int, connection: Connection, parent: int, limit_s: float) -> NoReturn:
+    """Run the first process of the chain. All later processes are forked inside this call."""
+
+    def wait_course(pause: Pause) -> Course:
+        """Send the pause, and wait for a course. If a fork is requested, only the child returns."""
+        try:
+            connection.send(pause)
+            while (request := cast(tuple[Course, bool] | None, connection.recv())) is not None:
+                course, forks = request
+                if not forks:
+                    return course
+                waiting = os.getpid()
+                pid = fork()
+                if pid == 0:
+                    die_with_parent(waiting)
+                    signal.setitimer(signal.ITIMER_PROF, limit_s)
+                    return course
+                if os.waitpid(pid, 0)[1] != 0:
+                    os._exit(1)
+        except (EOFError, ConnectionError):  # the simulator has closed the pipe
+            os._exit(0)
+        os._exit(0)
+
     try:
         die_with_parent(parent)
-        run, _ = run_scenario(scenario, seed=seed, next_future=next_future)
-        if is_future:
-            connection.send(run)
-            code = 0
+        gc.freeze()  # garbage collection would otherwise copy the pages that forks share
+        try:
+            connection.send(run_scenario(scenario, seed=seed, on_pause=wait_course)[0])
+        except Exception as error:  # noqa: BLE001  (the simulator raises it)
+            error.add_note(traceback.format_exc())
+            connection.send(error)
+        os._exit(0)
     finally:
-        os._exit(code)
+        os._exit(1)

@@ -6,7 +6,6 @@ import os  # noqa: TID251  (describes the real machine, outside of every world)
 import platform
 import subprocess  # noqa: TID251  (runs git on this checkout, outside of every world)
 from hashlib import sha256
-from importlib.metadata import version
 from pathlib import Path
 
 import ha
@@ -45,6 +44,8 @@ def excessive_load() -> str | None:
 
 def versions(topology: Topology | None = None) -> dict[str, str]:
     """Return the versions of this project and its libraries, and of the real programs that a topology uses."""
+    from importlib.metadata import version  # noqa: PLC0415  (costs 1 MiB, and is needed only after a run)
+
     found = {"ha-testbed": ha.__version__, **{name: version(name) for name in _LIBRARIES}}
     if topology is not None and topology.etcd.engine == "etcd":
         found["etcd"] = find_etcd(topology.etcd.binary).version
@@ -56,7 +57,7 @@ def versions(topology: Topology | None = None) -> dict[str, str]:
 def code_digest() -> str:
     """A hash of the source code of this package."""
     files = sorted(Path(ha.__file__).parent.rglob("*.py"))
-    return sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
+    return sha256(b"".join(sha256(file.read_bytes()).digest() for file in files)).hexdigest()
 
 
 def commit() -> str | None:

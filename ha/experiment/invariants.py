@@ -27,7 +27,7 @@ from ha.check.store_facts import Facts
 from ha.check.violation import Violation
 from ha.experiment.recording import Recording
 from ha.experiment.run import Observed
-from ha.history import EndpointsSample, Event, PodChange, PodRun
+from ha.history import BudgetChange, EndpointsSample, Event, PodRun
 from ha.history.result import Claim, FaultRecord, NodeRecord
 from ha.spec import Checker, Scenario, Timings
 
@@ -115,6 +115,8 @@ def _watches(observed: Observed, recording: Recording, facts: Facts) -> Iterator
 
 def _members(observed: Observed, events: Sequence[Event]) -> Iterator[_Finding]:
     yield _Finding("leaders", "at most one etcd member leads in a term", leaders.violations(events))
+    if observed.monitored is not None:
+        yield _Finding("monitors", "the invariants inside the components hold", observed.monitored)
     if committed.applies(events):
         found = committed.violations(events)
         yield _Finding("committed", "committed entries are equal on all members and never change", found)
@@ -148,11 +150,10 @@ def _control_plane(
     if has_identities and not any(isinstance(event, PodRun) for event in events):
         doubt = "no Pod of the StatefulSet was seen running"
     yield _Finding("pods", "Pods stay on one node, and are replaced when it is lost", found, doubt)
-    for workload in scenario.experiment.workloads:
-        if workload.type == "eviction":
-            doubt = "" if any(isinstance(e, PodChange) and e.evicted for e in events) else "no Pod was evicted"
-            found = pods.exceeded_budget(events, workload.replicas - 1)
-            yield _Finding("pods", "evictions respect the disruption budget", found, doubt)
+    has_budgets = any(isinstance(event, BudgetChange) for event in events)
+    if has_budgets or any(workload.type == "eviction" for workload in scenario.experiment.workloads):
+        doubt = "" if has_budgets else "no Pod with a disruption budget was evicted"
+        yield _Finding("pods", "evictions respect the disruption budget", pods.exceeded_budgets(events), doubt)
 
 
 def _routing(scenario: Scenario, observed: Observed, events: Sequence[Event]) -> Iterator[_Finding]:

@@ -21,19 +21,20 @@ from ha.check.durability import LostWrite
 from ha.check.linearizability import Linearizability, counterexample
 from ha.check.load import idle_workloads, overload, unsent
 from ha.check.store_facts import Facts
+from ha.check.violation import Violation
 from ha.experiment.environment import machine, versions
 from ha.experiment.invariants import invariants
 from ha.experiment.recording import Recording
-from ha.experiment.run import Observed
-from ha.history import AVAILABILITY_ONLY, Event, FaultEvent, Operation
+from ha.experiment.run import Observed, Underway
+from ha.history import AVAILABILITY_ONLY, ComponentExit, Event, FaultEvent, Operation
 from ha.history.columns import Columns
 from ha.history.result import Checks, Claim, FaultRecord, Result, Run, ShownOperation
-from ha.spec import Conviction, Scenario
+from ha.spec import Checker, Conviction, Scenario
 from ha.spec.durations import format_duration
 
 _HICCUP_S = 2.0
 """How long a healthy machine may delay the clients."""
-_UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", "churn", "watch")
+_UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", "churn", "query", "watch")
 """Types of workloads that record no operations, or only long ones. Their pauses are no sign of idle clients."""
 
 
@@ -92,6 +93,36 @@ def judge(
     )
     events = sorted(recording.events, key=lambda event: event.at_s)
     return Run(result=result, operations=recording.operations, events=events)
+
+
+def violations_so_far(scenario: Scenario, run: Underway, monitored: list[Violation]) -> dict[Checker, str]:
+    """Return the violations in a simulation that has not ended, as a reason for each checker.
+
+    Outstanding requests have an unknown outcome. An exit counts only if it has an error code, because a fault that is
+    still being injected may explain other exits.
+    """
+    so_far, now_s = Recording(None), run.recording.now_s()
+    so_far.operations = [*run.recording.operations, *run.load.outstanding]
+    so_far.events = [event for event in run.recording.events if not isinstance(event, ComponentExit) or event.code]
+    so_far.watches = run.recording.watches
+    observed = Observed(
+        plan=run.plan,
+        ready_s=now_s,
+        load_start_s=now_s,
+        load_end_s=now_s,
+        not_recovered=None,
+        final_reads=[],
+        arrivals={},
+        memory_bytes={},
+        monitored=monitored,
+    )
+    facts, faults = Facts.of(so_far.operations), fault_records(so_far.events)
+    claimed, _ = invariants(scenario, observed, so_far, facts, faults, is_overloaded=False)
+    found = {claim.checker: claim.measured for claim in claimed if claim.held is False}
+    objects = [o for o in so_far.operations if o.store is None and o.type not in AVAILABILITY_ONLY]
+    if objects and (linear := linearizability.check_columns(Columns.of(objects))).verdict is False:
+        found["linearizability"] = linear.explanation[0]
+    return found
 
 
 def _check(

@@ -12,7 +12,7 @@ import msgspec
 import trio
 
 from ha.cluster.plan import Plan
-from ha.history import Event, PodRun
+from ha.history import Event, PodChange, PodRun
 from ha.world import World
 
 _PERIOD_S = 0.1
@@ -23,14 +23,31 @@ _STATIC = "kube-system"
 class PodRuns:
     """`emit` gets an event for every Pod when it has ended, or when the recording ends."""
 
-    def __init__(self, world: World, plan: Plan, *, emit: Callable[[Event], None], now_s: Callable[[], float]) -> None:
+    def __init__(
+        self,
+        world: World,
+        plan: Plan,
+        nursery: trio.Nursery,
+        *,
+        emit: Callable[[Event], None],
+        now_s: Callable[[], float],
+    ) -> None:
         self._world = world
+        self._nursery = nursery
+        self._is_recording = False
         self._nodes = plan.pod_nodes
         self._emit = emit
         self._now_s = now_s
         self._runs: dict[tuple[str, str], PodRun] = {}  # by node and uid
 
-    async def record(self) -> None:
+    def observe(self, event: Event) -> None:
+        """Pass on an event of the cluster. The first Pod of a StatefulSet starts the recording."""
+        self._emit(event)
+        if not self._is_recording and isinstance(event, PodChange) and event.owner.startswith("StatefulSet/"):
+            self._is_recording = True
+            self._nursery.start_soon(self._record)
+
+    async def _record(self) -> None:
         """Sample the processes of all nodes until cancelled."""
         try:
             while True:

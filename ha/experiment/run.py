@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from math import inf
 from pathlib import Path
 from typing import Protocol
 
@@ -17,6 +18,7 @@ import trio
 
 from ha.chaos import Injector
 from ha.check.load import TimerSample
+from ha.check.violation import Violation
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.cluster import Cluster, NotReadyError
 from ha.cluster.observer import Observer
@@ -64,10 +66,21 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     memory_bytes: dict[str, int]
     timers: list[TimerSample] = []
     """Empty in virtual time."""
+    monitored: list[Violation] | None = None
+    """What the monitors of a simulation found. None: monitors were off."""
 
 
-def _as_planned(experiment: Experiment) -> Experiment:
-    return experiment
+class Underway(msgspec.Struct, kw_only=True):
+    """A run whose load has started."""
+
+    plan: Plan
+    recording: Recording
+    load: Load
+    injector: Injector
+    experiment: Experiment
+    """`Steering` may replace it with an experiment that has the same clients."""
+    is_steered: bool = False
+    """If true, the injector starts without faults, and runs until `Injector.end`."""
 
 
 async def execute(
@@ -77,12 +90,11 @@ async def execute(
     seed: int,
     recording: Recording,
     is_real_time: bool = True,
-    begin_faults: Callable[[Experiment], Experiment] = _as_planned,
+    begin_faults: Callable[[Underway], None] = lambda _: None,
 ) -> Observed:
     """Run a scenario.
 
-    `begin_faults` is called when the cluster is up and the clients are set up. It returns the experiment whose faults
-    are injected.
+    `begin_faults` is called when the cluster is up and the clients are set up.
 
     Raises NotReadyError if the cluster does not come up, and NotSetUpError if it rejects the clients.
     """
@@ -105,7 +117,7 @@ async def _execute(
     open_world: OpenWorld,
     seed: int,
     recording: Recording,
-    begin_faults: Callable[[Experiment], Experiment],
+    begin_faults: Callable[[Underway], None],
 ) -> Observed:
     nodes = list(scenario.topology.node_roles)
     async with open_world(nodes=nodes, directory=recording.directory, seed=seed) as world:
@@ -139,7 +151,7 @@ class _Run:
         layout: Plan,
         experiment: Experiment,
         recording: Recording,
-        begin_faults: Callable[[Experiment], Experiment],
+        begin_faults: Callable[[Underway], None],
     ) -> None:
         self._world = world
         self._plan = layout
@@ -187,13 +199,12 @@ class _Run:
     async def _supervised(self, host: Host) -> AsyncIterator[None]:
         """Run the init systems of the nodes and the observers in the background."""
         record, poll_s = self._recording, self._experiment.observe_s
-        observer = Observer(host, self._plan, emit=record.event, now_s=record.now_s, poll_s=poll_s)
         async with trio.open_nursery() as nursery:
+            runs = PodRuns(self._world, self._plan, nursery, emit=record.event, now_s=record.now_s)
+            observer = Observer(host, self._plan, emit=runs.observe, now_s=record.now_s, poll_s=poll_s)
             await nursery.start(self._cluster.supervise)
             nursery.start_soon(self._record_exits)
             nursery.start_soon(observer.run)
-            if any(workload.type == "stateful-set" for workload in self._experiment.workloads):
-                nursery.start_soon(PodRuns(self._world, self._plan, emit=record.event, now_s=record.now_s).record)
             yield
             nursery.cancel_scope.cancel()
 
@@ -210,7 +221,6 @@ class _Run:
         Returns the time at which the planned load ended, and why the core did not serve, if it did not.
         """
         self.phase("faults")
-        self._experiment = self._begin_faults(self._experiment)
         view, record = View(host, self._plan), self._recording
         core_failed: str | None = None
         end_s = 0.0
@@ -218,7 +228,7 @@ class _Run:
         async def heal_core() -> None:
             nonlocal core_failed, end_s
             end_s = record.now_s()
-            liveness = self._experiment.liveness
+            liveness = run.experiment.liveness
             if liveness is not None:
                 self.phase("core")
                 await injector.heal(liveness.core)
@@ -229,8 +239,10 @@ class _Run:
         # draws of other tasks depend on timing.
         async with self._world.client("chaos") as chaos, load.running():
             injector = Injector(self._cluster, view, chaos.random, emit=record.event, now_s=record.now_s)
-            duration_s = self._experiment.duration_s
-            await injector.run(self._experiment.faults, load_s=duration_s, afterwards=heal_core)
+            run = Underway(plan=self._plan, recording=record, load=load, injector=injector, experiment=self._experiment)
+            self._begin_faults(run)
+            faults, load_s = ([], inf) if run.is_steered else (run.experiment.faults, run.experiment.duration_s)
+            await injector.run(faults, load_s=load_s, afterwards=heal_core)
         return end_s, core_failed
 
     async def _recover(self, host: Host) -> str | None:

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 from time import monotonic  # noqa: TID251  (the result contains the real duration)
 
@@ -15,15 +14,18 @@ from ha.cluster.cluster import NotReadyError
 from ha.cluster.plan import plan
 from ha.experiment.failures import unwrapped_errors
 from ha.experiment.judge import judge
+from ha.experiment.monitors import monitored
 from ha.experiment.recording import Listener, Recording
 from ha.experiment.run import Observed, execute
+from ha.experiment.small_buffers import small_buffers
+from ha.experiment.steering import Course, Pause, Steering
 from ha.history import PhaseEvent
 from ha.history.result import Run
 from ha.mutants import planted
-from ha.spec import Expect, Experiment, Scenario
+from ha.spec import Expect, Scenario
 from ha.workload import NotSetUpError
 from ha.world.log_format import log_line
-from ha.world.sim import SimWorld, StuckError, Trace, call_after, open_world, simulate
+from ha.world.sim import SimWorld, StuckError, Trace, open_world, simulate
 
 
 class HungError(Exception):
@@ -46,33 +48,25 @@ def run_scenario(
     directory: Path | None = None,
     listener: Listener | None = None,
     repeat: str = "",
-    next_future: Callable[[], Scenario] | None = None,
-    inspect: Callable[[SimWorld], None] = lambda _: None,
+    on_pause: Callable[[Pause], Course] | None = None,
+    inspect: Callable[[SimWorld, Steering], None] = lambda *_: None,
 ) -> tuple[Run, Trace]:
     """Simulate a scenario. Writes history, events, logs and ``trace.json`` into `directory`, if there is one.
 
     If the cluster does not come up, the run fails: a slow machine cannot be the cause. Must not be called within trio.
-    Raises EscapeError and HungError. `next_future`: called when the faults begin; returns the scenario that continues.
-    `inspect`: called with the world before anything runs in it.
+    Raises EscapeError and HungError. `on_pause`: see `Steering`.
+    `inspect`: called before anything runs in the world.
     """
     started, begun = datetime.now(UTC), monotonic()
     worlds: list[SimWorld] = []
-    future = scenario
-
-    def begin_faults(_: Experiment) -> Experiment:
-        nonlocal future, started, begun
-        if next_future is not None:
-            future = next_future()
-            started, begun = datetime.now(UTC), monotonic()
-        for branch in future.branches:
-            call_after(branch.at_s, partial(worlds[0].branch, branch.seed))
-        return future.experiment
+    steering, internals = Steering(scenario, on_pause), scenario.experiment.internals
+    has_monitors = "monitors" in internals and scenario.topology.etcd.engine != "pysyncobj-stock"
 
     @asynccontextmanager
     async def opened(*, nodes: list[str], directory: Path | None, seed: int) -> AsyncIterator[SimWorld]:
         async with open_world(nodes=nodes, seed=seed) as world:
             worlds.append(world)
-            inspect(world)
+            inspect(world, steering)
             try:
                 yield world
             finally:
@@ -88,16 +82,23 @@ def run_scenario(
                     seed=seed,
                     recording=recording,
                     is_real_time=False,
-                    begin_faults=begin_faults,
+                    begin_faults=lambda run: steering.begin(worlds[0], run),
                 )
-                judged = future
+                judged = steering.course.scenario
             except (NotReadyError, NotSetUpError) as error:
                 judged, observed = _never_up(scenario, worlds[0], recording, error)
+            if has_monitors:
+                observed = msgspec.structs.replace(observed, monitored=steering.findings.violations)
             recording.event(PhaseEvent(at_s=recording.now_s(), phase="check"))
             return judge(judged, observed, recording, seed=seed, started=started, world="sim", repeat=repeat)
 
     try:
-        with unwrapped_errors(), planted(scenario.mutant):
+        with (
+            unwrapped_errors(),
+            planted(scenario.mutant),
+            small_buffers() if "small-buffers" in internals else nullcontext(),
+            monitored(steering.findings) if has_monitors else nullcontext(),
+        ):
             run = simulate(main, seed=seed)
     except StuckError as error:
         raise HungError(f"a component never waits: {error}") from error

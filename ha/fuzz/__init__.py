@@ -1,9 +1,13 @@
-"""Searches for a fault schedule that breaks the cluster: draw a case from a seed, simulate it, shrink what fails.
+"""Searches for faults that break the cluster. It grows trees of short simulations, and shrinks each kind of failure.
+
+A *case* is a path that is simulated and checked. The cases of one seed form a *tree*. To *heal* a case is to finish its
+run: undo all faults, wait for recovery, and run the final checks.
 
 Read in this order:
 
-    shapes, schedules, cases   what a case consists of
-    drawing                    draws the case of a seed with Hypothesis, and shrinks it
-    trial                      simulates one case: the `tasks` of workers
-    search                     runs many seeds on `workers`, or on a cluster (`dask`)
+    paths                              a path is a *past* (cluster, clients, seed) and the steps that follow it
+    shapes, cases, targets, schedules  draw pasts and steps
+    trial, features, tree              grow the tree of one seed, towards new states
+    shrinking                          simplify a failing path
+    tasks, frontier, search            run many seeds on this machine (`workers`) or on several (`dask`)
 """

@@ -1,34 +1,38 @@
-"""A Dask cluster as the workers of a search.
+"""Runs the tasks of a search on a Dask cluster.
 
-Dask's workers need the same version of this package. They should have one thread (``--nthreads 1``): a simulation
-patches its whole process, so threads of one worker wait for each other.
+Dask's workers need the same version of this package. A simulation patches its whole process and forks it, which is
+unsafe with other threads. So each thread of a Dask worker passes its calls to a child process.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
-from threading import Lock  # noqa: TID251  (Dask's workers have threads)
+from multiprocessing import Pipe, current_process
+from multiprocessing.connection import Connection
+from subprocess import Popen  # noqa: TID251  (multiprocessing starts no child in a daemon process)
+from threading import local  # noqa: TID251  (Dask's workers have threads)
 from typing import Any, TypeVar
 
 import trio
 
 import ha
-from ha.fuzz.workers import WorkerLostError, Workers
+from ha.fuzz.workers import WorkerLostError, Workers, work
 
 T = TypeVar("T")
 
 _CONNECT_S = 10.0
-_turn = Lock()
+_thread = local()
 
 
 class ClusterError(Exception):
-    """The cluster cannot be used. The message explains why, and what to do."""
+    """The Dask cluster cannot be used."""
 
 
 @asynccontextmanager
 async def cluster(address: str) -> AsyncIterator[Workers]:
-    """The workers of the scheduler at `address`, such as ``tcp://host:8786``. Raises ClusterError."""
+    """Yield the workers of the scheduler at `address`, such as ``tcp://host:8786``. Raises ClusterError."""
     client = await trio.to_thread.run_sync(_connect, address)
     try:
         count = await trio.to_thread.run_sync(_count_workers, client)
@@ -40,10 +44,11 @@ async def cluster(address: str) -> AsyncIterator[Workers]:
 
 def _connect(address: str) -> Any:  # noqa: ANN401  (a Client of an optional package)
     try:
-        from distributed import Client  # noqa: PLC0415  (optional)
+        from distributed import Client, comm  # noqa: PLC0415  (optional)
     except ImportError as error:
         raise ClusterError("--cluster needs Dask: uv pip install '.[cluster]' in a checkout") from error
     try:
+        comm.addressing.get_address_host_port(address)  # a Client with a malformed address hangs at exit
         return Client(address, timeout=_CONNECT_S, set_as_default=False)  # type: ignore[no-untyped-call]
     except (OSError, ValueError) as error:
         raise ClusterError(f"no Dask scheduler answers at {address}: {error}") from error
@@ -70,7 +75,7 @@ class _Cluster:
         self._token = trio.lowlevel.current_trio_token()
 
     async def call(self, function: Callable[..., T], *arguments: object) -> T:
-        future = self._client.submit(_in_turn, function, arguments, pure=False)
+        future = self._client.submit(_call_child, function, arguments, pure=False)
         done = trio.Event()
 
         def finish(_: object) -> None:  # called in a thread of Dask
@@ -92,6 +97,20 @@ def _version() -> str:
     return ha.__version__
 
 
-def _in_turn(function: Callable[..., T], arguments: tuple[object, ...]) -> T:
-    with _turn:
-        return function(*arguments)
+def _call_child(function: Callable[..., T], arguments: tuple[object, ...]) -> T:
+    """Call a function in the child process of this thread. Raises ChildProcessError."""
+    if not hasattr(_thread, "child"):
+        _thread.connection, theirs = Pipe()
+        with theirs:
+            command = [sys.executable, "-m", __name__, str(theirs.fileno()), str(current_process().pid)]
+            _thread.child = Popen(command, pass_fds=[theirs.fileno()])  # noqa: S603  (this module)
+    try:
+        _thread.connection.send((function, arguments))
+        answer: T = _thread.connection.recv()
+    except (EOFError, OSError) as error:
+        raise ChildProcessError(f"its child exited with code {vars(_thread).pop('child').wait()}") from error
+    return answer
+
+
+if __name__ == "__main__":
+    work(Connection(int(sys.argv[1])), int(sys.argv[2]))

@@ -1,16 +1,22 @@
-"""Features of a run: hashes of the states that it reached. While their union grows, a search still finds new behaviour.
+"""Features measure the coverage of a search. While their number grows, the search still finds new behaviour.
 
-A feature is a state of the cluster under certain faults: reachable members, leaders, API servers and backends that are
-up, and the number of takeovers and exits. The outcome of an operation under certain faults is a feature as well. Faults
-count by kind, and targets by number: it makes no difference which of three equal nodes was hit.
+A feature is a hash of the active faults and one of these:
+
+- the cluster state: counts of reachable members, leaders, terms, ready API servers, backends, takeovers and exits
+- a rare state
+- the type and outcome of an operation
+
+Features omit node names, because it does not matter which of three equal nodes a fault hits.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from copy import deepcopy
 from zlib import crc32
 
+from ha.check.summary import group_of
+from ha.experiment.steering import Pause
 from ha.history import (
     BackendChange,
     ComponentExit,
@@ -18,25 +24,18 @@ from ha.history import (
     FaultEvent,
     LeaseChange,
     MemberSample,
-    PhaseEvent,
     ReadyChange,
 )
-from ha.history.result import Run
+from ha.spec.faults import INSTANT
 
 _MANY = 3
-"""Higher numbers of terms, takeovers and exits count as this one."""
+"""The cap on the counts of terms, takeovers and exits."""
 
 
-def features(run: Run) -> frozenset[int]:
-    """Equal runs have equal features in every process."""
-    return frozenset(crc32(text.encode()) for text in (*_states(run.events), *_outcomes(run)))
-
-
-class _State:
-    """The cluster according to the events so far."""
+class State:
+    """The cluster state, derived from the events so far."""
 
     def __init__(self) -> None:
-        self.phase = ""
         self.in_force: dict[int, tuple[str, int]] = {}
         self._leaders: dict[str, str | None] = {}
         self._ready: dict[str, bool] = {}
@@ -46,11 +45,28 @@ class _State:
         self._exits = 0
         self._takeovers = 0
 
+    def after(self, pause: Pause) -> tuple[State, set[int]]:
+        """Return the state at the next pause, and the features seen until then. Hashes are equal in every process."""
+        state, texts = deepcopy(self), set()
+        times_s, kinds = [0.0], [state.kinds()]
+        for event in pause.events:
+            state.update(event)
+            texts.add(str(state))
+            if isinstance(event, FaultEvent):
+                times_s.append(max(event.at_s, times_s[-1]))
+                kinds.append(state.kinds())
+        seen = [(one.invoked_s, f"{group_of(one)} {one.outcome}") for one in pause.operations]
+        seen += [(one.at_s, one.state) for one in pause.sightings]
+        texts |= {f"{what} {kinds[bisect_right(times_s, at_s) - 1]}" for at_s, what in seen}
+        return state, {crc32(text.encode()) for text in texts}
+
+    def kinds(self) -> list[str]:
+        """Return the kinds of the active faults."""
+        return sorted({kind for kind, _ in self.in_force.values()})
+
     def update(self, event: Event) -> None:
         match event:
-            case PhaseEvent():
-                self.phase = event.phase
-            case FaultEvent(action="inject"):
+            case FaultEvent(action="inject", attested=True) if event.fault not in INSTANT:
                 self.in_force[event.index] = (event.fault, len(event.nodes))
             case FaultEvent():
                 self.in_force.pop(event.index, None)
@@ -71,30 +87,8 @@ class _State:
         reachable = [leader for leader in self._leaders.values() if leader != "unreachable"]
         named = {leader for leader in reachable if leader is not None}
         return (
-            f"{self.phase} {sorted(self.in_force.values())} "
+            f"{sorted(self.in_force.values())} "
             f"members {len(reachable)} leaders {len(named)} unled {reachable.count(None)} "
             f"terms {min(_MANY, len(self._terms))} ready {sum(self._ready.values())} up {sum(self._up.values())} "
             f"takeovers {min(_MANY, self._takeovers)} exits {min(_MANY, self._exits)}"
         )
-
-
-def _states(events: Sequence[Event]) -> Iterator[str]:
-    state = _State()
-    for event in events:
-        state.update(event)
-        yield str(state)
-
-
-def _outcomes(run: Run) -> Iterator[str]:
-    """Type and outcome of each operation, with the kinds of faults that were in force when it began."""
-    state = _State()
-    times_s: list[float] = [0.0]
-    kinds: list[list[str]] = [[]]
-    for event in run.events:
-        if isinstance(event, FaultEvent):
-            state.update(event)
-            times_s.append(event.at_s)
-            kinds.append(sorted({kind for kind, _ in state.in_force.values()}))
-    for operation in run.operations:
-        in_force = kinds[bisect_right(times_s, operation.invoked_s) - 1]
-        yield f"{operation.type} {operation.outcome} {in_force}"

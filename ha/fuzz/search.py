@@ -1,15 +1,15 @@
-"""Runs many seeds on the workers, and collects the failures.
+"""Grows the trees of many seeds on the workers, and collects the failures.
 
-The first failure of each kind is shrunk: the hundredth lost write shows the same bug. The result is written as one
-self-contained Scenario file, a *repro*, which fails again when it is run.
+Only the first failure of each kind is shrunk, because later ones usually show the same bug. The result is a *repro*:
+a self-contained Scenario file that reproduces the failure.
 """
 
 from __future__ import annotations
 
-import sys
 import textwrap
-from collections.abc import Callable, Iterator
-from itertools import chain, count
+from collections.abc import Callable
+from contextlib import suppress
+from itertools import count
 from math import inf
 from pathlib import Path
 from typing import Literal, Protocol
@@ -18,32 +18,33 @@ import msgspec
 import trio
 
 from ha.fuzz import tasks
-from ha.fuzz.tasks import Judged, Shrunk, Space
+from ha.fuzz.frontier import Frontier
+from ha.fuzz.tasks import Explored, Finding, Generation, Judged, Shrunk, Space
 from ha.fuzz.workers import WorkerLostError, Workers
 from ha.spec.write import dump
 
 _CASE_LIMIT_S = 300.0
-"""In real time, for one case. A simulation that takes longer hangs."""
-_LOST = "worker-lost"
-_HANGS = "hangs"
+"""The real time by which a task may exceed its limit to finish a case. After that, it is reported as hung."""
+_TREE_LIMIT_S = 300.0
+"""A tree starts no case after this real time, so that a slow machine does not look like a hung simulation."""
 
 
 class Limits(msgspec.Struct, frozen=True, kw_only=True):
-    """When a search ends, whichever comes first. Times are real time."""
+    """A search ends at the first limit that it reaches. Times are real time."""
 
     first_seed: int = 0
     seeds: int | None = None
     """The number of seeds; None: no limit."""
     budget_s: float | None = None
-    """Without the time for shrinking."""
+    """No case starts after this time. Shrinking may continue beyond it."""
     shrink_s: float = 60.0
-    """For shrinking one failure."""
+    """The time limit for shrinking one failure."""
     keep_going: bool = False
     """Continue after a failure."""
 
 
 class Failure(msgspec.Struct, frozen=True, kw_only=True):
-    """A seed that failed. If the case was shrunk, all fields describe the shrunk one."""
+    """A seed that failed. If the case was shrunk, the fields describe the shrunk one."""
 
     seed: int
     verdict: Literal["fail", "defect"]
@@ -55,19 +56,26 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     faults: int | None = None
     nodes: int | None = None
     tried: int = 0
-    """Cases simulated to shrink it; 0: not shrunk, because an earlier failure was of the same kind."""
+    """The cases simulated while shrinking. 0: the kind was already reported, or a worker hung or died."""
     repeats: bool = True
     """False: a second run of the same case was different, which is a defect of the simulation."""
     repro: str | None = None
     """The Scenario file that repeats the failure."""
     replay: str | None = None
     """The HTML file that replays the failure."""
+    until_s: float | None = None
+    """The time of the violation, for ``ha replay --until``."""
+    family: list[Generation] = []
+    """The steps of the case before it was shrunk."""
 
 
 class Tally(msgspec.Struct, kw_only=True):
     """The results of a search so far."""
 
     seeds: int = 0
+    cases: int = 0
+    healed: int = 0
+    """Cases that ran through recovery and the final checks. Only they can be inconclusive."""
     inconclusive: int = 0
     wall_s: float = 0.0
     virtual_s: float = 0.0
@@ -80,12 +88,12 @@ class Tally(msgspec.Struct, kw_only=True):
 class Listener(Protocol):
     """Receives the progress of a search. Must not block."""
 
-    def failure_found(self, judged: Judged) -> None:
+    def failure_found(self, seed: int, judged: Judged) -> None:
         """A seed failed. Shrinking begins."""
         ...
 
     def failure_shrunk(self, failure: Failure) -> None:
-        """A failure is complete and part of the tally."""
+        """A failure was added to the tally, whether or not it was shrunk."""
         ...
 
 
@@ -98,7 +106,7 @@ async def search(
     listener: Listener,
     write: Callable[[int, Failure, str], Path],
 ) -> None:
-    """Search until a limit is reached. `tally` is up to date at any time.
+    """Search until a limit is reached. `tally` is updated after each tree.
 
     `write` gets the number of earlier repro files, the failure, and the text of its repro. It returns the path.
     """
@@ -124,109 +132,115 @@ class _Search:
         self._tally = tally
         self._listener = listener
         self._write = write
-        self._blocks = _blocks(limits)
+        first = limits.first_seed
+        self._seeds = count(first) if limits.seeds is None else iter(range(first, first + limits.seeds))
+        self._frontier = Frontier(space)
         self._begun = trio.current_time()
         self._deadline = inf if limits.budget_s is None else self._begun + limits.budget_s
         self._kinds: set[str] = set()
-        self._is_over = False
+        self._exploring: dict[int, trio.CancelScope] = {}
         self._written = 0
 
     async def run(self) -> None:
         """Use one worker until the search is over."""
-        for seed in chain.from_iterable(self._blocks):
-            judged = None
-            if not self._is_over and trio.current_time() < self._deadline:
-                with trio.move_on_at(self._deadline):
-                    judged = await self._judge(seed)
-            if judged is None:
+        for seed in self._seeds:
+            if trio.current_time() >= self._deadline:
                 return
-            self._count(judged)
-            if judged.kind is not None:
-                self._is_over = not self._limits.keep_going
-                await self._found(judged, judged.kind)
+            with trio.CancelScope() as self._exploring[seed]:
+                explored = await self._explore(seed)
+            if self._exploring.pop(seed).cancelled_caught:
+                return
+            self._count(explored)
+            if explored.finding is not None:
+                if not self._limits.keep_going:
+                    self._stop()
+                await self._found(seed, explored.finding)
 
-    async def _judge(self, seed: int) -> Judged:
-        with trio.move_on_after(_CASE_LIMIT_S):
+    def _stop(self) -> None:
+        self._deadline = -inf
+        for scope in self._exploring.values():
+            scope.cancel()
+
+    async def _explore(self, seed: int) -> Explored:
+        root, limit_s = self._frontier.take_root(seed), min(_TREE_LIMIT_S, self._deadline - trio.current_time())
+        kind, reason = "hangs", f"a simulation did not end within {_CASE_LIMIT_S:g} s"
+        with trio.move_on_after(limit_s + _CASE_LIMIT_S):
             try:
-                return await self._workers.call(tasks.judge, self._space, seed)
+                return await self._workers.call(tasks.explore, self._space, seed, root, limit_s)
             except WorkerLostError as error:
-                return Judged(seed=seed, verdict="defect", kinds=[_LOST], reason=str(error))
-        reason = f"the simulation did not end within {_CASE_LIMIT_S:g} s"
-        return Judged(seed=seed, verdict="defect", kinds=[_HANGS], reason=reason)
+                kind, reason = "worker-lost", str(error)
+        return Explored(finding=Finding(judged=Judged(verdict="defect", kinds=[kind], reason=reason)))
 
-    def _count(self, judged: Judged) -> None:
+    def _count(self, explored: Explored) -> None:
+        self._frontier.add(explored)
         self._tally.seeds += 1
+        self._tally.cases += len(explored.cases)
+        self._tally.healed += explored.healed
         self._tally.wall_s = trio.current_time() - self._begun
-        self._tally.inconclusive += judged.verdict == "inconclusive"
-        self._tally.virtual_s += judged.virtual_s
-        self._tally.attested_faults += judged.attested_faults
-        self._tally.features |= judged.features
+        self._tally.inconclusive += explored.inconclusive
+        self._tally.virtual_s += explored.virtual_s
+        self._tally.attested_faults += explored.attested_faults
+        self._tally.features |= explored.features
 
-    async def _found(self, judged: Judged, kind: str) -> None:
+    async def _found(self, seed: int, finding: Finding) -> None:
         """Record a failure. Shrink and write the first of each kind."""
-        shrunk = None
+        shrunk, kind = None, finding.judged.kinds[0]
         if kind not in self._kinds:
             self._kinds.add(kind)
-            self._listener.failure_found(judged)
-            shrunk = await self._shrink(judged.seed, kind)
-        failure = _failure(judged, shrunk)
+            self._listener.failure_found(seed, finding.judged)
+            try:
+                shrunk = await self._shrink(finding)
+            except trio.Cancelled:  # Ctrl-C must not lose the failure
+                self._record(seed, finding, _unshrunk(finding))
+                raise
+        self._record(seed, finding, shrunk)
+
+    def _record(self, seed: int, finding: Finding, shrunk: Shrunk | None) -> None:
+        failure = _failure(seed, finding, shrunk)
         if shrunk is not None:
-            path = self._write(self._written, failure, repro(shrunk))
+            path = self._write(self._written, failure, repro(seed, shrunk))
             self._written += 1
             failure = msgspec.structs.replace(failure, repro=str(path))
         self._tally.failures.append(failure)
         self._listener.failure_shrunk(failure)
 
-    async def _shrink(self, seed: int, kind: str) -> Shrunk | None:
-        if kind in (_LOST, _HANGS):
+    async def _shrink(self, finding: Finding) -> Shrunk | None:
+        """Shrink a case on a worker. If the worker hangs or dies, return the original case."""
+        if finding.path is None:
             return None
         limit_s = self._limits.shrink_s
-        with trio.move_on_after(limit_s + _CASE_LIMIT_S):
-            try:
-                return await self._workers.call(tasks.shrink, self._space, seed, kind, limit_s)
-            except WorkerLostError:
-                return None
-        return None
+        with trio.move_on_after(limit_s + _CASE_LIMIT_S), suppress(WorkerLostError):
+            return await self._workers.call(tasks.shrink, finding, limit_s)
+        return _unshrunk(finding)
 
 
-def _blocks(limits: Limits) -> Iterator[range]:
-    """Yield all seeds in blocks with the same past, which one worker should simulate."""
-    seeds = range(limits.first_seed, sys.maxsize if limits.seeds is None else limits.first_seed + limits.seeds)
-    for past in count(tasks.past_of(limits.first_seed)):
-        block = range(max(seeds.start, past * tasks.FUTURES), min(seeds.stop, (past + 1) * tasks.FUTURES))
-        if not block:
-            return
-        yield block
+def _unshrunk(finding: Finding) -> Shrunk:
+    assert finding.path is not None, "a finding from a worker has a path"
+    return Shrunk(scenario=finding.path.scenario(), judged=finding.judged, tried=0, repeats=True)
 
 
-def _failure(judged: Judged, shrunk: Shrunk | None) -> Failure:
-    if shrunk is None:
-        return Failure(
-            seed=judged.seed, verdict=_verdict(judged), kinds=judged.kinds, reason=judged.reason, digest=judged.digest
-        )
-    return Failure(
-        seed=judged.seed,
-        verdict=_verdict(shrunk.judged),
-        kinds=shrunk.judged.kinds,
-        reason=shrunk.judged.reason,
-        digest=shrunk.judged.digest,
-        faults=len(shrunk.scenario.experiment.faults),
-        nodes=len(shrunk.scenario.topology.node_roles),
-        tried=shrunk.tried,
-        repeats=shrunk.repeats,
+def _failure(seed: int, finding: Finding, shrunk: Shrunk | None) -> Failure:
+    judged = finding.judged if shrunk is None else shrunk.judged
+    failure = Failure(
+        seed=seed,
+        verdict="defect" if judged.verdict == "defect" else "fail",
+        kinds=judged.kinds,
+        reason=judged.reason,
+        digest=judged.digest,
+        family=finding.family,
     )
+    if shrunk is None:
+        return failure
+    faults, nodes = len(shrunk.scenario.experiment.faults), len(shrunk.scenario.topology.node_roles)
+    return msgspec.structs.replace(failure, faults=faults, nodes=nodes, tried=shrunk.tried, repeats=shrunk.repeats)
 
 
-def _verdict(judged: Judged) -> Literal["fail", "defect"]:
-    return "defect" if judged.verdict == "defect" else "fail"
-
-
-def repro(shrunk: Shrunk) -> str:
+def repro(seed: int, shrunk: Shrunk) -> str:
     """Return a Scenario file that repeats the failure. Its head comment names the checkers and the digest."""
     judged = shrunk.judged
     comment = [
-        f"Found by ha fuzz, seed {judged.seed}: {judged.verdict} ({', '.join(judged.kinds)}).",
+        f"Found by ha fuzz, seed {seed}: {judged.verdict} ({', '.join(judged.kinds)}).",
         judged.reason,
-        f"Digest of the trace: {judged.digest}",
+        f"Digest of the trace: {judged.digest}" if shrunk.tried else "This case was not shrunk.",
     ]
     return dump(shrunk.scenario, comment="\n".join(line for part in comment for line in textwrap.wrap(part, 110)))

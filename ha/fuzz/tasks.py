@@ -1,29 +1,24 @@
 """What a search sends to its workers, and what they return.
 
-The tasks import the simulation and Hypothesis when they run. So only workers load them, which takes seconds.
+Importing the simulation takes a second. The tasks import it lazily, so that only workers pay for it.
 """
 # ruff: noqa: PLC0415  (see above)
 
 from __future__ import annotations
 
+from math import inf
+from time import monotonic  # noqa: TID251  (limits are real time)
 from typing import Literal
 
 import msgspec
 
+from ha.fuzz.paths import Path
 from ha.history.result import Verdict
 from ha.spec import MutantName, Scenario, Topology
 
-FUTURES = 4
-"""Consecutive seeds with the same past. More would save little time, and a search would see fewer clusters."""
-
-
-def past_of(seed: int) -> int:
-    """Return the seed of the past of a case."""
-    return seed // FUTURES
-
 
 class Space(msgspec.Struct, frozen=True, kw_only=True):
-    """The cases that a search draws from. Equal spaces and seeds give equal cases in every process."""
+    """The search space. The same space, seed and root produce the same cases in every process."""
 
     topology: Topology
     """The largest cluster. Every case has its engine."""
@@ -34,22 +29,53 @@ class Space(msgspec.Struct, frozen=True, kw_only=True):
 class Judged(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of one case."""
 
-    seed: int
     verdict: Verdict | Literal["defect"]
     """defect: the testbed itself failed."""
     kinds: list[str] = []
     """The checkers that found a violation, the worst first; for a defect the name of the error."""
-    reason: str
+    reason: str = ""
+    digest: str | None = None
+    duration_s: float = 0.0
+    """The virtual time of a case that was healed."""
+
+
+class Generation(msgspec.Struct, frozen=True, kw_only=True):
+    """One step of a failing path, in its family tree."""
+
+    at_s: float
+    """The start of the step, counted from the start of the load."""
+    faults: list[str]
+    reached: str = ""
+    """The rare state at which the step ended."""
+    relatives: int = 0
+    """The number of passing cases that share all earlier steps, but differ in this one."""
+
+
+class Finding(msgspec.Struct, frozen=True, kw_only=True):
+    """A case that failed."""
+
+    judged: Judged
+    path: Path | None = None
+    """None if the worker hung or died."""
+    is_healed: bool = False
+    """Whether the case ran through recovery and the final checks."""
+    family: list[Generation] = []
+
+
+class Explored(msgspec.Struct, kw_only=True):
+    """The outcome of one tree. A tree stops growing at its first failure."""
+
+    cases: list[Path] = []
+    healed: int = 0
+    """Cases that ran through recovery and the final checks."""
+    inconclusive: int = 0
     virtual_s: float = 0.0
     attested_faults: int = 0
     """Faults that took effect."""
-    digest: str | None = None
-    features: frozenset[int] = frozenset()
-
-    @property
-    def kind(self) -> str | None:
-        """The worst of `kinds`; None if the case did not fail."""
-        return self.kinds[0] if self.kinds else None
+    features: set[int] = set()
+    rare: list[tuple[Path, set[int]]] = []
+    """The paths that end in a rare state, each with the features of its last step."""
+    finding: Finding | None = None
 
 
 class Shrunk(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,21 +86,23 @@ class Shrunk(msgspec.Struct, frozen=True, kw_only=True):
     tried: int
     """The number of cases that were simulated."""
     repeats: bool
-    """Whether a second run was identical, event by event."""
+    """Whether a run without forks failed too, and was identical event by event."""
 
 
-def judge(space: Space, seed: int) -> Judged:
-    """Simulate the case of a seed. Errors of the testbed are returned as defects."""
-    from ha.fuzz import trial
+def explore(space: Space, seed: int, root: Path | None = None, limit_s: float = inf) -> Explored:
+    """Grow the tree of a seed from `root`, or from a new cluster. Errors of the testbed are returned as defects.
 
-    return trial.judge(space, seed)
-
-
-def shrink(space: Space, seed: int, kind: str, limit_s: float) -> Shrunk:
-    """Find the simplest case that fails like that of the seed, with `kind` among its checkers.
-
-    Stops after about `limit_s` seconds of real time.
+    Begins no case after `limit_s` seconds of real time.
     """
-    from ha.fuzz import trial
+    deadline = monotonic() + limit_s
+    from ha.fuzz import cases, tree
 
-    return trial.shrink(space, seed, kind, limit_s)
+    return tree.explore(root or cases.draw_root(space, seed), seed, lambda: monotonic() > deadline)
+
+
+def shrink(finding: Finding, limit_s: float) -> Shrunk:
+    """Find a simpler case that fails in the same way. Stops after about `limit_s` seconds of real time."""
+    deadline = monotonic() + limit_s
+    from ha.fuzz import shrinking
+
+    return shrinking.shrink(finding, lambda: monotonic() > deadline)

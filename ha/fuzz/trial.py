@@ -1,82 +1,64 @@
-"""Runs the tasks of `ha.fuzz.tasks`.
-
-Results depend on the arguments only. The exception is how far shrinking gets within its time.
-"""
+"""Simulates and checks one path. An exception becomes the verdict "defect", so that it gets a repro file too."""
 
 from __future__ import annotations
 
-import os  # noqa: TID251  (processor time)
-import traceback
-from time import monotonic  # noqa: TID251  (the time limit of shrinking is real time)
-
-import msgspec
+from collections.abc import Collection, Iterable
+from typing import get_args
 
 from ha.experiment.branching import BranchingSimulator
+from ha.experiment.monitors import RareState
 from ha.experiment.simulation import run_scenario
-from ha.fuzz import drawing
-from ha.fuzz.cases import cases
-from ha.fuzz.features import features
-from ha.fuzz.tasks import Judged, Shrunk, Space
-from ha.spec import Scenario
+from ha.experiment.steering import Pause
+from ha.fuzz.paths import Path
+from ha.fuzz.tasks import Judged
+from ha.history.result import Run
+from ha.spec import Checker
 
-_simulator = BranchingSimulator()
-_WORST = "durability"
-"""Lost writes come first. Other checkers keep the order of the result."""
+WORST: Checker = "durability"
 
 
-def judge(space: Space, seed: int) -> Judged:
-    return _judge(drawing.draw(cases(space, seed), seed), seed)
+def follow(
+    simulator: BranchingSimulator, path: Path, rare_states: Collection[RareState] = (), *, keep: bool = True
+) -> tuple[Judged, Pause | None]:
+    """Simulate up to the end of a path or a rare state, and check the history so far.
 
-
-def judge_from_boot(space: Space, seed: int) -> Judged:
-    """As `judge`, but simulate the past again instead of branching from it."""
-    return _judge(drawing.draw(cases(space, seed), seed), seed, branch=False)
-
-
-def end_past() -> float:
-    """End the process that keeps the last past. Return the processor seconds of this process and all its forks."""
-    _simulator.close()  # `os.times` includes a child only after it has exited
-    times = os.times()
-    return times.user + times.system + times.children_user + times.children_system
-
-
-def shrink(space: Space, seed: int, kind: str, limit_s: float) -> Shrunk:
-    judged: dict[bytes, Judged] = {}
-    deadline = monotonic() + limit_s
-
-    def fails(case: Scenario) -> bool:
-        key = msgspec.json.encode(case)
-        if key not in judged:
-            if monotonic() > deadline:
-                raise drawing.EnoughError
-            judged[key] = _judge(case, seed)
-        return kind in judged[key].kinds
-
-    smallest = drawing.shrink(cases(space, seed), seed, fails)
-    first = judged.get(msgspec.json.encode(smallest)) or _judge(smallest, seed)
-    again = _judge(smallest, seed)
-    return Shrunk(
-        scenario=smallest,
-        judged=again,
-        tried=len(judged),
-        repeats=(first.kinds, first.digest) == (again.kinds, again.digest),
-    )
-
-
-def _judge(case: Scenario, seed: int, *, branch: bool = True) -> Judged:
+    The pause is None if the cluster did not start, or the simulation raised an exception.
+    """
     try:
-        assert case.seed is not None, "drawn"
-        run = _simulator.run(case, seed=case.seed) if branch else run_scenario(case, seed=case.seed)[0]
-    except Exception as error:  # noqa: BLE001  (a defect of ours has a seed that repeats it)
-        reason = "".join(traceback.format_exception_only(error)).strip()
-        return Judged(seed=seed, verdict="defect", kinds=[type(error).__name__], reason=reason)
+        pause = simulator.pause(path.scenario(), seed=path.seed, at_s=path.end_s, rare_states=rare_states, keep=keep)
+    except Exception as error:  # noqa: BLE001  (reported as a defect)
+        return _defect(error), None
+    if isinstance(pause, Run):
+        return _judged(pause), None
+    if kinds := _worst_first(pause.violations):
+        return Judged(verdict="fail", kinds=[*kinds], reason=pause.violations[kinds[0]], digest=pause.digest), pause
+    return Judged(verdict="pass", digest=pause.digest), pause
+
+
+def heal(simulator: BranchingSimulator | None, path: Path) -> Judged:
+    """Simulate a path, undo its faults, and run all checkers. Without a simulator, run from boot without forks."""
+    scenario, seed = path.scenario(), path.seed
+    try:
+        return _judged(simulator.run(scenario, seed=seed) if simulator else run_scenario(scenario, seed=seed)[0])
+    except Exception as error:  # noqa: BLE001  (reported as a defect)
+        return _defect(error)
+
+
+def _judged(run: Run) -> Judged:
+    result = run.result
+    kinds = _worst_first(result.convicted_by)
     return Judged(
-        seed=seed,
-        verdict=run.result.verdict,
-        kinds=sorted(run.result.convicted_by, key=lambda kind: kind != _WORST),
-        reason=run.result.reason,
-        virtual_s=run.result.duration_s,
-        attested_faults=sum(fault.attested for fault in run.result.faults),
-        digest=run.result.trace_digest,
-        features=features(run),
+        verdict=result.verdict,
+        kinds=[*kinds],
+        reason=result.reason,
+        digest=result.trace_digest,
+        duration_s=result.duration_s,
     )
+
+
+def _worst_first(kinds: Iterable[Checker]) -> list[Checker]:
+    return sorted(kinds, key=[WORST, *get_args(Checker)].index)
+
+
+def _defect(error: Exception) -> Judged:
+    return Judged(verdict="defect", kinds=[type(error).__name__], reason=repr(error))

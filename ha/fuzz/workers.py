@@ -9,7 +9,7 @@ from __future__ import annotations
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from multiprocessing import get_context, parent_process, resource_tracker
+from multiprocessing import current_process, get_context, resource_tracker
 from multiprocessing.connection import Connection
 from typing import Protocol, TypeVar
 
@@ -27,7 +27,7 @@ class WorkerLostError(Exception):
 
 
 class Workers(Protocol):
-    """Runs up to `count` calls at once. A caller that calls again at once gets the same worker, if possible."""
+    """Runs up to `count` calls at once. Consecutive calls reuse a worker if possible."""
 
     @property
     def count(self) -> int: ...
@@ -39,7 +39,7 @@ class Workers(Protocol):
 
 @asynccontextmanager
 async def processes(count: int) -> AsyncIterator[Workers]:
-    """Processes of this machine. They start on demand and end with the context."""
+    """Yield local worker processes. They start on demand and end with the context."""
     workers = _Processes(count)
     try:
         yield workers
@@ -75,7 +75,7 @@ class _Processes:
 class _Worker:
     def __init__(self) -> None:
         self._connection, theirs = _SPAWN.Pipe()
-        self._process = _SPAWN.Process(target=_work, args=(theirs,), daemon=True)
+        self._process = _SPAWN.Process(target=work, args=(theirs, current_process().pid), daemon=True)
         with _without_signals():
             self._process.start()
         theirs.close()
@@ -99,7 +99,7 @@ class _Worker:
 
 @contextmanager
 def _without_signals() -> Iterator[None]:
-    """Processes that start here ignore Ctrl-C, which a terminal sends to all of its processes."""
+    """Block SIGINT and SIGTERM in processes that start in this context. Only the parent should handle Ctrl-C."""
     resource_tracker.ensure_running()  # before the mask: starting the tracker unblocks these signals
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, signal.SIGTERM})
     try:
@@ -108,11 +108,9 @@ def _without_signals() -> Iterator[None]:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
-def _work(connection: Connection) -> None:
-    parent = parent_process()
-    assert parent is not None, "multiprocessing started this process"
-    assert parent.pid is not None, "the parent runs"
-    die_with_parent(parent.pid)
+def work(connection: Connection, parent: int) -> None:
+    """Serve calls until the connection closes or the process `parent` exits."""
+    die_with_parent(parent)
     while True:
         try:
             function, arguments = connection.recv()

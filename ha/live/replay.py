@@ -10,10 +10,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from math import ceil
 
 import msgspec
 
-from ha.history import Event
+from ha.history import Event, PhaseEvent
 from ha.history.result import Result, Run, ShownOperation, Unavailability, Window
 from ha.live import view
 from ha.live.availability import Group
@@ -54,7 +55,7 @@ class _Recording(msgspec.Struct, frozen=True, kw_only=True):
     panels: dict[str, str]
 
 
-def render(run: Run) -> str:
+def render(run: Run, appendix: Markup | None = None) -> str:
     """Return the page. If the run has a violation, the page opens at that time."""
     result, span = run.result, span_of(run)
     violated_s = _violated_s(run, span)
@@ -74,16 +75,24 @@ def render(run: Run) -> str:
         panels=_panels(run),
     )
     shown = sorted((entry for entry in entries if entry.at_s >= span.start_s), key=lambda entry: entry.at_s)
-    return _page(run, span, shown, recording)
+    return _page(run, span, shown, recording, appendix)
 
 
-def simulate(scenario: Scenario, repeat: str) -> str:
-    """Simulate a scenario with its own seed, and return the replay. `repeat`: the command that repeats the run."""
+def simulate(scenario: Scenario, repeat: str, appendix: Markup) -> tuple[str, float | None]:
+    """Simulate a scenario with its own seed. `repeat`: the command that repeats the run.
+
+    Return the replay page and the time of the violation, if any. The time is rounded up to a millisecond, and capped
+    just before the cluster shuts down.
+    """
     from ha.experiment.simulation import run_scenario  # noqa: PLC0415  (slow to import)
 
     assert scenario.seed is not None
     run, _ = run_scenario(scenario, seed=scenario.seed, repeat=repeat)
-    return render(run)
+    page, violated_s = render(run, appendix), _violated_s(run, span_of(run))
+    if violated_s is None:
+        return page, None
+    last_s = [event.at_s - 0.001 for event in run.events if isinstance(event, PhaseEvent) and event.phase == "down"]
+    return page, ceil(min([violated_s, *last_s]) * 1000) / 1000
 
 
 def _violated_s(run: Run, span: Span) -> float | None:
@@ -181,7 +190,7 @@ def _panels(run: Run) -> dict[str, str]:
 # -- the page ----------------------------------------------------------------------------------------------
 
 
-def _page(run: Run, span: Span, entries: Sequence[Entry], recording: _Recording) -> str:
+def _page(run: Run, span: Span, entries: Sequence[Entry], recording: _Recording, appendix: Markup | None) -> str:
     result = run.result
     sign, word = VERDICTS[result.verdict]
     title = f"{result.experiment} on {result.topology}"
@@ -194,7 +203,7 @@ def _page(run: Run, span: Span, entries: Sequence[Entry], recording: _Recording)
             el("p", report, class_="buttons"),
             status=el("h1", ""),
         ),
-        view.main(_contents(run, span, entries), _player(result, recording)),
+        view.main(_contents(run, span, entries), _player(result, recording), appendix=appendix),
         footer(f"Repeat this run: {result.repeat}"),
         el("script", script_safe(msgspec.json.encode(recording).decode()), type="application/json", id="recording"),
         el("script", asset("assets", "view.js"), asset("assets", "replay.js")),

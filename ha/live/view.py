@@ -328,7 +328,9 @@ def header(*bar: Markup | None, status: Markup) -> Markup:
     return el("header", el("div", *bar, class_="bar"), el("div", status, id="status", aria_live="polite"))
 
 
-def main(contents: Mapping[str, Markup], below_clients: Markup, tour: Markup | None = None) -> Markup:
+def main(
+    contents: Mapping[str, Markup], below_clients: Markup, tour: Markup | None = None, appendix: Markup | None = None
+) -> Markup:
     """The sections of the page. `contents`: the parts that are known already, by the id of their element."""
 
     def part(name: str) -> Markup:
@@ -349,6 +351,7 @@ def main(contents: Mapping[str, Markup], below_clients: Markup, tour: Markup | N
             class_="panes",
         ),
         el("details", el("summary", "Timeline of every component"), part("components")),
+        appendix,
     )
 
 

@@ -1,9 +1,8 @@
 """Mutants: bugs that are planted on purpose to test the checkers.
 
-A mutant is a small patch of one component. It is planted by name for one simulation, and never otherwise. Each mutant
-breaks a guarantee that users rely on, in a way in which a good engineer could have broken it. An undisturbed cluster
-still starts and serves, so that only fuzzing and the checkers find the bug. A mutant that no checker finds shows that
-one is missing.
+A mutant is a small patch to the cluster. It is planted by name, for one simulation only. Each mutant is a
+plausible mistake that breaks a guarantee to users. Without faults, the cluster still starts and serves requests.
+If the search misses a mutant, it lacks a checker, a workload or a fault schedule.
 
 If two mechanisms protect the same guarantee, the mutant removes both, and its summary says so.
 
@@ -22,7 +21,7 @@ from ha.spec import MutantName
 __all__ = ["Mutant", "Patch", "mutant", "planted", "registry"]
 
 Patch: TypeAlias = tuple[Any, str, Any]
-"""An object or a dict, the name of its attribute or its key, and the value that replaces the original."""
+"""(object or dict, attribute name or key, replacement value)"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,16 +11,18 @@ import trio
 
 from ha.balancer.backends import Backend, CheckResult, Pool, Transition
 from ha.balancer.balancer import _Balancer
-from ha.controlplane.apiserver import subresources
-from ha.controlplane.apiserver.cache import WatchCache
+from ha.controlplane.apiserver import store, subresources
+from ha.controlplane.apiserver.cache import Change, WatchCache
 from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.store import Check, CommitResult, Store, Write
+from ha.controlplane.apiserver.watching import Watcher
 from ha.controlplane.controller_manager import endpoints
+from ha.controlplane.controller_manager.node_lifecycle import NodeLifecycleController
 from ha.controlplane.controller_manager.taint_eviction import TaintEvictionController
-from ha.controlplane.scheduler.cache import Cache
+from ha.controlplane.scheduler.cache import Cache, Resources
 from ha.etcd.errors import EtcdError
 from ha.kube.election import LeaderElector
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, service_unavailable
 from ha.kube.kinds import Object
 from ha.mutants import Patch, mutant
 from ha.world import Stream
@@ -172,3 +174,37 @@ def _bound_pods_forgotten() -> Sequence[Patch]:
 @mutant("unready-endpoints", "kube-controller-manager", "Pods that are not ready stay endpoints of their Service")
 def _unready_endpoints() -> Sequence[Patch]:
     return [(endpoints, "condition_status", lambda _pod, _type: "True")]
+
+
+@mutant("dead-pods-stay-ready", "kube-controller-manager", "the Pods of a lost node stay ready, and so stay endpoints")
+def _dead_pods_stay_ready() -> Sequence[Patch]:
+    async def mark_pods_unready(_self: NodeLifecycleController, _node: str) -> None:
+        await trio.lowlevel.checkpoint()
+
+    return [(NodeLifecycleController, "_mark_pods_unready", mark_pods_unready)]
+
+
+@mutant("degraded-connections-kept", "load-balancer", "connections to an API server without a store stay open")
+def _degraded_connections_kept() -> Sequence[Patch]:
+    original = Pool.ejected
+    return [(Pool, "ejected", lambda self: [backend for backend in original(self) if backend.state == "down"])]
+
+
+@mutant("memory-not-summed", "kube-scheduler", "the memory that Pods request on a node is not added up")
+def _memory_not_summed() -> Sequence[Patch]:
+    return [(Resources, "__add__", lambda self, other: Resources(self.cpu_m + other.cpu_m, other.memory_bytes))]
+
+
+@mutant("relabelled-object-stays", "kube-apiserver", "a watch sends no event when an object leaves its selector")
+def _relabelled_object_stays() -> Sequence[Patch]:
+    original = Watcher._convert
+
+    def convert(self: Watcher, change: Change) -> bytes:
+        return b"" if change.new and not self._matches(change.new) else original(self, change)
+
+    return [(Watcher, "_convert", convert)]
+
+
+@mutant("unknown-outcome-unavailable", "kube-apiserver", "a write with an unknown outcome is refused with 503")
+def _unknown_outcome_unavailable() -> Sequence[Patch]:
+    return [(store, "_api_error", lambda error, **_: service_unavailable(error.message))]

@@ -45,7 +45,7 @@ def _lease_keeps_keys() -> Sequence[Patch]:
     return [(EtcdMachine, "_revoke", revoke)]
 
 
-@mutant("lost-compare", "etcd", "a comparison for an equal mod revision also holds for keys that have changed since")
+@mutant("lost-compare", "etcd", "a mod_revision equality check succeeds even if the key has changed since")
 def _lost_compare() -> Sequence[Patch]:
     original = txn._matches
 
@@ -60,7 +60,7 @@ def _lost_compare() -> Sequence[Patch]:
 @mutant(
     "revision-lost-in-snapshot",
     "etcd",
-    "a restored store continues from the newest revision of any key, not from its own",
+    "a restored store resumes at the revision of its newest live key, not that of the snapshot",
 )
 def _revision_lost_in_snapshot() -> Sequence[Patch]:
     original = Store.restored
@@ -90,7 +90,7 @@ def _version_forgotten() -> Sequence[Patch]:
     return [(Store, "restored", staticmethod(restored))]
 
 
-@mutant("lease-not-extended", "etcd", "a new leader expires leases by the time of their grant, ignoring renewals")
+@mutant("lease-not-extended", "etcd", "a new leader counts the TTL of a lease from its grant, ignoring renewals")
 def _lease_not_extended() -> Sequence[Patch]:
     granted, promote = Lessor.lease_granted, Lessor.promote
 
@@ -182,7 +182,7 @@ def _count_stops_at_limit() -> Sequence[Patch]:
     return [(Store, "range", range_)]
 
 
-@mutant("limit-counts-deleted-keys", "etcd", "deleted keys use up the limit of a range")
+@mutant("limit-counts-deleted-keys", "etcd", "deleted keys count towards the limit of a range")
 def _limit_counts_deleted_keys() -> Sequence[Patch]:
     original = Store.range
 

@@ -69,7 +69,7 @@ def _skip_fsync() -> Sequence[Patch]:
 
 
 @mutant(
-    "acknowledge-before-sync", "raft", "a member sends acknowledgements and votes before it syncs what they promise"
+    "acknowledge-before-sync", "raft", "a member sends acknowledgements and votes before it syncs its journal to disk"
 )
 def _acknowledge_before_sync() -> Sequence[Patch]:
     async def drive(self: Replica, core: RaftCore, journal: Journal) -> None:
@@ -105,7 +105,7 @@ def _quorum_of_half() -> Sequence[Patch]:
 
     def tick(self: RaftCore) -> None:
         original(self)
-        if self.is_leader:
+        if self.is_leader and self._peers:
             matched = sorted([self.journal.last_index, *(self.match_index(peer) for peer in self._peers)])
             reached = matched[(len(matched) + 1) // 2]
             if reached > self.commit_index and self.journal.term_at(reached) == self.term:
@@ -114,7 +114,7 @@ def _quorum_of_half() -> Sequence[Patch]:
     return [(RaftCore, "tick", tick)]
 
 
-@mutant("commit-older-term", "raft", "a follower commits entries of older terms before it has compared them")
+@mutant("commit-older-term", "raft", "a follower commits its entries before checking that they match the leader's")
 def _commit_older_term() -> Sequence[Patch]:
     original = RaftCore._on_append
 
@@ -156,7 +156,7 @@ def _truncate_acknowledged() -> Sequence[Patch]:
 @mutant(
     "snapshot-raises-commit",
     "raft",
-    "a snapshot chunk commits entries that were never compared; chunks are small, so there are more of them",
+    "a snapshot chunk makes a follower commit entries that may differ from the leader's; chunks are also smaller",
 )
 def _snapshot_raises_commit() -> Sequence[Patch]:
     original = RaftCore._on_snapshot_chunk
@@ -177,7 +177,7 @@ def _stale_read() -> Sequence[Patch]:
     return [(Replica, "read_barrier", read_barrier)]
 
 
-@mutant("read-index-reused", "raft", "a read whose request is lost uses the member's own commit index")
+@mutant("read-index-reused", "raft", "a member uses its own commit index if a read index request is lost")
 def _read_index_reused() -> Sequence[Patch]:
     original = Replica._resend_reads
 
@@ -220,9 +220,7 @@ def _rot_accepted() -> Sequence[Patch]:
     return [(records, "_read_header", read_header)]
 
 
-@mutant(
-    "empty-disk-votes", "raft", "a member with an empty disk votes and counts at once, instead of joining as a learner"
-)
+@mutant("empty-disk-votes", "raft", "a member with an empty disk rejoins as a voter, not as a learner")
 def _empty_disk_votes() -> Sequence[Patch]:
     original = Journal.open.__func__  # type: ignore[attr-defined]
 

@@ -50,7 +50,7 @@ def _watch_event_repeated() -> Sequence[Patch]:
     return [(Watcher, "__init__", init)]
 
 
-@mutant("previous-as-of-now", "etcd", "prev_kv is read below the newest revision, not below that of the event")
+@mutant("previous-as-of-now", "etcd", "prev_kv is the value before the latest revision, not before the event")
 def _previous_as_of_now() -> Sequence[Patch]:
     def batch(self: Watcher, revision: int, changes: Iterable[KeyValue]) -> WatchBatch:
         store = self._machine.store

@@ -6,9 +6,11 @@ sentence is derived from the result and the recorded events alone.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from math import inf
 
-from ha.history import MemberSample
+from ha.check.summary import split_by_group
+from ha.history import MemberSample, Operation
 from ha.history.result import FaultRecord, Result, Run, Window
 from ha.report import text
 from ha.spec import Checker, FaultName
@@ -38,6 +40,9 @@ _LIMITS = ("availability", "recovery", "liveness")
 """The checkers of limits on time."""
 _JUST_BEFORE_S = 0.1
 """An outage may begin slightly before the injection of its fault is recorded."""
+_LONG_OUTAGE_S = 1.0
+_SERVED_SHARE = 0.9
+"""An operation group goes on during an outage if this share of its requests succeeds."""
 
 
 def finding(run: Run) -> str:
@@ -53,6 +58,34 @@ def finding(run: Run) -> str:
     if result.verdict == "fail":
         return text.capitalized(_failure(run))
     return _cost(run)
+
+
+def partial_outage(run: Run) -> list[str]:
+    """Return clauses on how requests failed during the longest write outage, and which ones went on.
+
+    Empty if the outage was short, or if it stopped all requests.
+    """
+    writes = run.result.unavailability.get("write")
+    if writes is None or writes.longest_s < _LONG_OUTAGE_S or not writes.windows:
+        return []
+    outage = max(writes.windows, key=lambda window: window.end_s - window.start_s)
+    sent = split_by_group(one for one in run.operations if outage.start_s <= one.invoked_s < outage.end_s)
+    served = [group for group, found in sent.items() if found and _stayed_available(found, writes.longest_s)]
+    if not served or "write" in served:
+        return []
+    clauses = [f"{text.enumeration([text.GROUPS[group] for group in served], 'and')} went on"]
+    failed_reads = [one for one in sent.get("read", []) if one.outcome != "ok"]
+    if failed_reads and "read" not in served:
+        slowest_s = max((one.completed_s or inf) - one.invoked_s for one in failed_reads)
+        how = "or timed out" if slowest_s == inf else f"within {text.seconds(slowest_s)}"
+        clauses.insert(0, f"consistent reads failed {how}")
+    return clauses
+
+
+def _stayed_available(requests: Sequence[Operation], outage_s: float) -> bool:
+    """Report whether most requests succeeded without waiting for the end of the outage."""
+    prompt = sum(one.outcome == "ok" and (one.completed_s or inf) - one.invoked_s < outage_s / 2 for one in requests)
+    return prompt >= _SERVED_SHARE * len(requests)
 
 
 def victim_state(fault: str) -> str:

@@ -5,8 +5,9 @@ On a terminal the progress is redrawn in place; elsewhere it is a line every ten
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from math import inf
+from textwrap import wrap
 from types import TracebackType
 from typing import Self
 
@@ -17,7 +18,8 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.fuzz.search import Failure, Limits, Tally
-from ha.fuzz.tasks import Judged
+from ha.fuzz.tasks import Generation, Judged
+from ha.report.markup import Markup, el
 from ha.report.progress import live_display
 from ha.report.text import count, plural, seconds
 
@@ -25,6 +27,7 @@ _REDRAW_S = 0.25
 _LINE_S = 10.0
 _BARS = "▁▂▃▄▅▆▇█"
 _SECONDS_SHOWN = 24
+_COLUMNS = 80
 
 
 class SearchProgress:
@@ -67,10 +70,10 @@ class SearchProgress:
             else:
                 self._line(", ".join(self._figures()))
 
-    def failure_found(self, judged: Judged) -> None:
+    def failure_found(self, seed: int, judged: Judged) -> None:
         """Report a failure that is being shrunk."""
-        self._shrinking[judged.seed] = ", ".join(judged.kinds)
-        self._line(f"seed {judged.seed} failed ({self._shrinking[judged.seed]}); shrinking: {judged.reason}")
+        self._shrinking[seed] = ", ".join(judged.kinds)
+        self._line(f"seed {seed} failed ({self._shrinking[seed]}); shrinking: {judged.reason}")
 
     def failure_shrunk(self, failure: Failure) -> None:
         """Report a failure that has been shrunk."""
@@ -85,12 +88,12 @@ class SearchProgress:
     def _figures(self) -> list[str]:
         tally, elapsed_s = self._tally, max(self.elapsed_s, 1e-9)
         return [
-            f"{count(tally.seeds)} seeds",
-            f"{tally.seeds / elapsed_s:.1f} seeds/s",
-            f"{tally.virtual_s / 3600:.2f} virtual hours",
+            f"{count(tally.cases)} cases",
+            f"{tally.cases / elapsed_s:.1f} cases/s",
+            f"{count(round(tally.virtual_s))} s simulated",
             plural(tally.attested_faults, "fault"),
             f"{count(len(tally.features))} states reached",
-            plural(len(tally.failures), "failure"),
+            plural(len(tally.failures) + len(self._shrinking), "failure"),
         ]
 
     def _line(self, text: str) -> None:
@@ -105,8 +108,8 @@ class SearchProgress:
         table.add_row(self._spinner, Text("Searching", style="bold"), Text(f"{self.elapsed_s:.0f} s{bound}{seeds}"))
         table.add_row("", "", Text(" · ".join(self._figures()[:4])))
         table.add_row("", "", Text(f"{count(len(self._tally.features))} states reached  {self._growth()}"))
-        found = plural(len(self._tally.failures), "failure")
-        table.add_row("", "", Text(found, style="bold red" if self._tally.failures else "dim"))
+        found = len(self._tally.failures) + len(self._shrinking)
+        table.add_row("", "", Text(plural(found, "failure"), style="bold red" if found else "dim"))
         for seed, kinds in self._shrinking.items():
             table.add_row("", "", Text(f"shrinking seed {seed}: {kinds}", style="yellow"))
         return table
@@ -122,39 +125,73 @@ class SearchProgress:
 
 
 def summary(
-    topology: str, limits: Limits, tally: Tally, *, interrupted: bool, repeat: Callable[[str], str]
+    topology: str, limits: Limits, tally: Tally, *, interrupted: bool, command: Callable[[Sequence[str]], str]
 ) -> list[str]:
-    """The lines that `ha fuzz` prints at the end. `repeat` returns the command that runs a repro file."""
+    """The lines that `ha fuzz` prints at the end. `command` turns arguments of ha into a command line."""
     failures = tally.failures
     if failures:
         outcome = f"✗ {plural(len(failures), 'failure')} found"
     elif interrupted:
         outcome = "? Interrupted; nothing found so far"
-    elif tally.seeds == tally.inconclusive:
+    elif tally.healed == tally.inconclusive:
         outcome = "? Inconclusive"
     else:
         outcome = "✓ Nothing found"
     searched = [
-        f"{count(tally.seeds)} seeds from {limits.first_seed} in {seconds(tally.wall_s)}",
-        f"{tally.virtual_s / 3600:.2f} virtual hours",
+        f"{plural(tally.seeds, 'seed')} from {limits.first_seed} in {seconds(tally.wall_s)}",
+        f"{count(tally.cases)} cases ({count(tally.healed)} healed)",
+        f"{count(round(tally.virtual_s))} s simulated",
         plural(tally.attested_faults, "fault"),
         f"{count(len(tally.features))} states reached",
     ]
     if tally.inconclusive:
         searched.append(f"{count(tally.inconclusive)} inconclusive")
-    lines = [f"{outcome} on {topology}", f"  {', '.join(searched)}"]
+    lines = [f"{outcome} on {topology}", f"  {', '.join(searched[:2])}", f"  {', '.join(searched[2:])}"]
     for failure in failures:
-        lines += ["", *_failure_lines(failure, repeat)]
+        lines += ["", *_failure_lines(failure, command)]
     return lines
 
 
-def _failure_lines(failure: Failure, repeat: Callable[[str], str]) -> list[str]:
+def _failure_lines(failure: Failure, command: Callable[[Sequence[str]], str]) -> list[str]:
     what = "ha itself crashed" if failure.verdict == "defect" else "failed"
-    lines = [f"seed {failure.seed}: {what} ({', '.join(failure.kinds)})", f"  {failure.reason}"]
+    lines = [f"seed {failure.seed}: {what} ({', '.join(failure.kinds)})", *_wrapped("  ", failure.reason)]
     if not failure.repeats:
-        lines.append("  A second run of this case had another result: the simulation is not deterministic.")
+        lines.append("  A second run of this case had a different result. This is a bug in ha.")
     if failure.repro is None:
         return lines
     size = f"{plural(failure.faults or 0, 'fault')} on {plural(failure.nodes or 0, 'node')}"
-    lines += [f"  shrunk to {size} in {plural(failure.tried, 'run')}", f"  {repeat(failure.repro)}"]
+    lines += _family_tree(failure.family)
+    shrunk = f"shrunk to {size} in {plural(failure.tried, 'run')}" if failure.tried else f"not shrunk: {size}"
+    lines += [f"  {shrunk}", f"  {command(['run', failure.repro])}"]
+    if failure.until_s is not None:
+        lines.append(f"  {command(['replay', failure.repro, '--until', f'{failure.until_s:.3f}s'])}")
     return [*lines, f"  open {failure.replay} to see it"] if failure.replay is not None else lines
+
+
+def _family_tree(family: Sequence[Generation]) -> Iterator[str]:
+    """Yield the steps of a failing case from the start of its load, and the cases that branched off."""
+    for number, step in enumerate(family, start=1):
+        if step.relatives:
+            yield f"  ├─✓ {plural(step.relatives, 'other case')}"
+        mark = "✗" if number == len(family) else "●"
+        yield from _wrapped(f"  {mark} +{step.at_s:.3f} s  ", _describe_step(step))
+
+
+def family_section(family: Sequence[Generation]) -> Markup:
+    """Return the family tree for the replay page."""
+    items = []
+    for step in family:
+        if step.relatives:
+            items.append(el("li", f"✓ {plural(step.relatives, 'other case')} passed", class_="relatives"))
+        items.append(el("li", el("time", f"+{step.at_s:.3f} s"), el("span", _describe_step(step))))
+    note = "The steps of the failing case before it was shrunk. Times count from the start of the load."
+    heading = el("h2", "How the search found it")
+    return el("section", heading, el("p", note, class_="note"), el("ol", items, class_="family"))
+
+
+def _describe_step(step: Generation) -> str:
+    return ("; ".join(step.faults) or "no new fault") + (f" → {step.reached}" if step.reached else "")
+
+
+def _wrapped(head: str, text: str) -> list[str]:
+    return wrap(text, _COLUMNS, initial_indent=head, subsequent_indent=" " * len(head), break_on_hyphens=False)

@@ -15,7 +15,7 @@ from ha.history.result import Checks, FaultRecord, Recovery, Result, Run, Unavai
 from ha.report import text
 from ha.report.charts import Chart, charts, table
 from ha.report.counterexample import picture
-from ha.report.finding import finding
+from ha.report.finding import finding, partial_outage
 from ha.report.lanes import span_of
 from ha.report.markup import (
     SIGN_CLASSES,
@@ -98,6 +98,7 @@ def _header(run: Run, replay: str | None) -> Markup:
         "header",
         el("p", el("span", f"{sign} {word}", class_=f"pill v-{result.verdict}"), " ", _title(result), class_="title"),
         el("h1", finding(run)),
+        el("p", f"During the outage, {'; '.join(clauses)}.") if (clauses := partial_outage(run)) else None,
         el("p", el("b", "Claim: "), result.claim.strip(), class_="claim"),
         el("p", planted) if planted else None,
         el("p", el("a", "▶ Replay this run", href=replay)) if replay else None,

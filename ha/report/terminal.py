@@ -17,7 +17,7 @@ from rich.text import Text
 
 from ha.history.result import Recovery, Result, Run, Unavailability
 from ha.report import text
-from ha.report.finding import finding
+from ha.report.finding import finding, partial_outage
 from ha.spec import PHASES
 
 LINES = 20
@@ -35,6 +35,7 @@ def summary(run: Run) -> Text:
     """What `ha run` prints: faults, outages, recovery, failed checks, report, and the verdict as the last line."""
     result = run.result
     head = [*_row("fault", _faults(result)), *_row("clients", _clients(result))]
+    head += _row("in outage", [Text(clause) for clause in partial_outage(run)])
     tail = [
         *_row("checks", _check_lines(result)),
         *_row("report", [Text(f"{_short_path(result.run_dir)}/report.html")]),
@@ -156,7 +157,7 @@ def violations(result: Result) -> Text | None:
     """The first violations, one paragraph each: they are too long for a table."""
     lines = [f"✗ {line}" for line in result.checks.explanation[:_VIOLATIONS_SHOWN]]
     more = len(result.checks.explanation) - len(lines)
-    lines += [f"  and {text.count(more)} more, in the report"] if more else []
+    lines += [f"  and {text.count(more)} more{', in the report' if result.run_dir else ''}"] if more else []
     return Text("\n".join(lines), style="red") if lines else None
 
 

@@ -255,6 +255,7 @@ _RATES_PER_S: dict[WorkloadType, float] = {
     "replacement": 1,
     "eviction": 1,
     "churn": 1,
+    "query": 50,
 }
 """By type of workload: the rate if a file sets none."""
 
@@ -271,9 +272,10 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "must all exist in the end. cached-read: read ConfigMaps from the caches of the API servers. service: send "
             "HTTP requests to a Service, through kube-proxy. rollout: create Deployments and wait for their Pods. "
             "replacement: delete Pods of a Deployment and wait for new ones. deployment: run the Pods of a Deployment. "
-            "stateful-set: run those of a StatefulSet, and record when each of them ran. "
+            "stateful-set: run those of a StatefulSet. "
             "eviction: evict all Pods of a Deployment whose disruption budget allows one. "
             "churn: create and delete the Pods of a Service, more than fit on the nodes. "
+            "query: send requests with rare options, whose responses only the monitors check. "
             "store: use all of etcd's API; each client talks to one member. put: put unique keys into etcd, which must "
             "all exist in the end. lock: hold locks in etcd with leases. watch: watch everything that the other "
             "workloads write, at single members, at all members and at the API."
@@ -291,9 +293,10 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     rate_per_s: Annotated[
         Rate | None,
         Meta(
-            description="Operations per second of all clients together. Default: 50 for cached-read, 100 for service, "
-            "1 for rollout, replacement, eviction and churn, otherwise a closed loop. deployment, stateful-set: how "
-            "many times per second it is scaled to a random number of replicas. Default: never."
+            description="Operations per second of all clients together. Default: 50 for cached-read and query, "
+            "100 for service, 1 for rollout, replacement, eviction and churn, otherwise a closed loop. "
+            "deployment, stateful-set: how many times per second it is scaled to a random number of replicas. "
+            "Default: never."
         ),
     ] = field(name="rate", default=None)
     keys: Annotated[
@@ -426,6 +429,13 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     liveness: Annotated[
         Liveness | None, Meta(description="The core that must serve while the rest is broken. Default: none.")
     ] = None
+    internals: Annotated[
+        list[Literal["monitors", "small-buffers"]],
+        Meta(
+            description="In the simulated world only. monitors: check invariants inside the components. small-buffers: "
+            "shrink buffers, batches and etcd's request timeout, so that a light load reaches these limits."
+        ),
+    ] = []
 
 
 class Branch(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -396,9 +396,17 @@ def scenario(spec: Scenario | ScenarioFile, report: Report) -> None:
             report("mutant", "a mutant can only be planted in the simulated world", allowed="world: sim")
         if spec.branches:
             report("branches", "only a simulation can branch", allowed="world: sim")
+        if isinstance(spec.experiment, Experiment) and spec.experiment.internals:
+            report(
+                "experiment.internals", "only a simulation supports monitors and small buffers", allowed="world: sim"
+            )
     for i, (earlier, later) in enumerate(pairwise(spec.branches), start=1):
         if later.at_s < earlier.at_s:
             report(f"branches[{i}].at", "a branch is earlier than the one before it", allowed="ascending times")
+    for i, branch in enumerate(spec.branches):
+        if isinstance(spec.experiment, Experiment) and branch.at_s > spec.experiment.duration_s:
+            allowed = f"before the load ends at {format_duration(spec.experiment.duration_s)}"
+            report(f"branches[{i}].at", f"found {format_duration(branch.at_s)}", allowed=allowed)
 
 
 def simulated(shape: Topology, report: Report, path: str | None = None) -> None:

@@ -76,7 +76,11 @@ def _struct(value: msgspec.Struct) -> dict[str, _Tree]:
     info = inspect.type_info(type(value))
     assert isinstance(info, inspect.StructType)
     fields = [(field, getattr(value, field.name)) for field in fields_of(info)]
-    return {field.encode_name: _value(v, field.type) for field, v in fields if field.required or v != field.default}
+    return {
+        field.encode_name: _value(v, field.type)
+        for field, v in fields
+        if field.required or (v != field.default and not (v == [] and field.default_factory is list))
+    }
 
 
 def _value(value: Any, type_: inspect.Type) -> _Tree:  # noqa: ANN401  (any value of a field)

@@ -1,8 +1,10 @@
 """Pods of a Service come and go, so that the scheduler and the controllers of endpoints always have work.
 
 Each Pod requests more than half of a node's processors, and there is one Pod more than there are nodes. So one must
-wait. Every other Pod never becomes ready, so it must get no traffic. The workload records no operations: the observer
-of the cluster sees the Pods, and the final inspection the endpoints.
+wait. Every other Pod never becomes ready, so it must get no traffic. A few more Pods compete for one node. They test
+memory requests, anti-affinity and extended resources.
+
+The workload records no operations: the observer records the Pods, and the final inspection checks the endpoints.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ from ha.workload.deployment import PAUSE
 from ha.workload.pacing import Arrivals
 from ha.workload.pods import PodClient
 
+_HOSTNAME = "kubernetes.io/hostname"
 _MILLICORES_PER_CORE = 600
 """What a Pod requests, for each processor of a node."""
 
@@ -38,13 +41,17 @@ class Churn:
 
     async def set_up(self) -> None:
         async def fill_nodes() -> None:
-            cores = min(parse_quantity(node["status"]["allocatable"]["cpu"]) for node in await self._api.nodes())
+            nodes = await self._api.nodes()
+            cores = min(parse_quantity(node["status"]["allocatable"]["cpu"]) for node in nodes)
             self._cpu_m = int(cores * _MILLICORES_PER_CORE)
             name = self._context.name
             spec = {"selector": {"app": name}, "ports": [{"port": 80}]}
             await self._api.create(SERVICE, {"metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec})
-            for _ in range(len(self._context.pod_nodes) + 1):
-                await self._create()
+            async with trio.open_nursery() as nursery:  # at once: the scheduler must count bindings under way
+                for _ in range(len(self._context.pod_nodes) + 1):
+                    nursery.start_soon(self._create)
+            for pod in _rivals(f"{name}-rival", nodes[-1]):
+                await self._api.create(POD, pod)
 
         await self._api.set_up(fill_nodes)
 
@@ -71,3 +78,26 @@ class Churn:
             container["readinessProbe"] = {"tcpSocket": {"port": 80}}  # nothing listens there
         metadata = {"name": self._pods[-1], "namespace": NAMESPACE, "labels": {"app": app}}
         await self._api.create(POD, {"metadata": metadata, "spec": {"containers": [container]}})
+
+
+def _rivals(name: str, node: Object) -> list[Object]:
+    """Return Pods that select one node. Once the first is bound, a different constraint blocks each of the others."""
+    memory = {"memory": str(parse_quantity(node["status"]["allocatable"]["memory"]) * 3 // 10)}
+    term = {"labelSelector": {"matchLabels": {"app": name}}, "topologyKey": _HOSTNAME}
+    anti_affinity = {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
+    selector = {_HOSTNAME: node["metadata"]["labels"][_HOSTNAME]}
+
+    def pod(number: int, amounts: list[Object], spec: Object) -> Object:
+        containers = [
+            {"name": f"pause-{i}", "image": PAUSE, "resources": {"requests": one, "limits": one}}
+            for i, one in enumerate(amounts)
+        ]
+        metadata = {"name": f"{name}-{number}", "namespace": NAMESPACE, "labels": {"app": name}}
+        return {"metadata": metadata, "spec": {"containers": containers, "nodeSelector": selector, **spec}}
+
+    return [
+        pod(0, [memory] * 2, {}),
+        pod(1, [memory] * 2, {}),
+        pod(2, [{}], anti_affinity),
+        pod(3, [{"example.com/device": "1"}], {}),
+    ]

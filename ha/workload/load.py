@@ -21,6 +21,7 @@ from ha.workload.eviction import Eviction
 from ha.workload.lock import lock_driver
 from ha.workload.pacing import Arrivals
 from ha.workload.put import put_driver
+from ha.workload.query import Query
 from ha.workload.recorder import Recorder
 from ha.workload.register import Register
 from ha.workload.rollout import Replacement, Rollout
@@ -59,6 +60,7 @@ DRIVERS: Mapping[WorkloadType, Callable[[Context], Driver]] = {
     "stateful-set": StatefulSet,
     "eviction": Eviction,
     "churn": Churn,
+    "query": Query,
     "store": Store,
     "put": put_driver,
     "lock": lock_driver,

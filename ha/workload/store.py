@@ -154,7 +154,7 @@ class StoreRequests:
         if lease == self._to_keep:
             self.kept_lease, self._to_keep, self._renewed_s = lease, None, now_s
             return
-        if self._random.random() < 0.1:
+        if self._random.random() < 0.3:
             self._todo.append(Put(key, self._new_value()))
         if self._random.random() < 0.5:
             self._todo.append(LeaseRevoke(lease))
@@ -192,7 +192,10 @@ class StoreRequests:
         return Range(whole.key, whole.range_end, self._random.choice(self._revisions), serializable)
 
     def _compact(self) -> StoreRequest:
-        return Compact(self._revisions[0]) if len(self._revisions) == _REMEMBERED_REVISIONS else self._read()
+        """Compact at the oldest known revision. A new client takes a recent one, so that short runs compact too."""
+        if len(self._revisions) == _REMEMBERED_REVISIONS:
+            return Compact(self._revisions[0])
+        return Compact(self._revisions[-2]) if len(self._revisions) > 2 else self._read()
 
     def _lease(self) -> StoreRequest:
         lease = self._random.getrandbits(62) + 1
@@ -209,7 +212,8 @@ class StoreRequests:
             success.append(self._random.choice(others))
             others = [Put(second, self._new_value()), Range(second)]
             failure.append(self._random.choice(others))
-        return Txn([self._condition(first)], success, failure)
+        compared = [first] if self._random.random() < 0.7 else [first, second or first]
+        return Txn([self._condition(key) for key in compared], success, failure)
 
     def _condition(self, key: str) -> Compare:
         mod, value = self._known.get(key, _ABSENT)

@@ -1,91 +1,125 @@
-"""A path (a seed for the past, then a time and a seed for each branch) decides everything that a simulation does."""
+"""A path (a seed for the past, then a time and a seed for each branch) decides everything that a simulation does.
+
+Forks run in workers, because the process of the tests may have threads. ``HA_PATHS=50`` replays more paths.
+"""
 
 from __future__ import annotations
 
 import os
-import subprocess
-import sys
-from contextlib import suppress
-from pathlib import Path
-from time import monotonic, sleep
+import pathlib
+from collections.abc import Callable
+from contextlib import closing
+from itertools import count
+from typing import TypeVar
 
+import pytest
+import trio
 from msgspec.structs import replace
 
+from ha.experiment.branching import PROCESSES_MAX, BranchingSimulator
 from ha.experiment.simulation import run_scenario
-from ha.spec import Branch, Fault, Scenario, Target
-from ha.spec.load import load, scenario
+from ha.experiment.steering import Pause
+from ha.fuzz import tasks, trial
+from ha.fuzz.cases import draw_root
+from ha.fuzz.paths import Path
+from ha.fuzz.schedules import Schedules
+from ha.fuzz.tasks import Space
+from ha.fuzz.workers import processes
+from ha.spec import Fault, Scenario, Target
+from ha.spec.load import load, load_topology
 from ha.spec.write import dump
+from ha.world import Random
+from tests.process_tree import descendants, memory_bytes
 
-_FAULTS = [Fault(fault="kill", target=Target(select="etcd", take="one"), at_s=0.2, for_s=0.5)]
-_SIMULATE = """
-import os, sys
-from ha.experiment import branching
-from ha.spec.load import load
+T = TypeVar("T")
 
-def run_scenario(*args, **options):
-    assert os.getpid() != first, "not forked"
-    return original(*args, **options)
-
-simulator = branching.BranchingSimulator()
-simulator.run(load(sys.argv[1]), seed=0)  # the first one is not forked
-first, original, branching.run_scenario = os.getpid(), branching.run_scenario, run_scenario
-for path in sys.argv[1:]:
-    case = load(path)
-    print(simulator.run(case, seed=case.seed).result.trace_digest, flush=True)
-"""
+_SPACE = Space(topology=load_topology("stacked-3"))
 
 
-def _paths() -> list[Scenario]:
-    base = replace(scenario("etcd-3", "store-kill-leader"), world="sim", seed=3)
-    base = replace(base, experiment=replace(base.experiment, duration_s=1.0, faults=_FAULTS))
-    return [
-        base,
-        replace(base, branches=[Branch(at_s=0.0, seed=2)]),
-        replace(base, branches=[Branch(at_s=0.0, seed=2), Branch(at_s=0.625, seed=1)]),
-        replace(base, seed=4, experiment=replace(base.experiment, faults=[replace(_FAULTS[0], fault="pause")])),
-    ]
+def _in_worker(function: Callable[..., T], *arguments: object) -> T:
+    async def call() -> T:
+        async with processes(1) as workers:
+            return await workers.call(function, *arguments)
+
+    return trio.run(call)
 
 
-def test_equal_paths_give_equal_digests_forked_or_not_and_in_another_process(tmp_path: Path) -> None:
-    files: list[str] = []
-    digests: list[str | None] = []
-    for number, path in enumerate(_paths()):
-        file = tmp_path / f"{number}.yaml"
-        file.write_text(dump(path))
-        assert load(file) == path
-        files.append(str(file))
-        digests.append(run_scenario(path, seed=path.seed or 0)[0].result.trace_digest)
-    assert len(set(digests)) == len(digests)
-    forked = subprocess.run(
-        [sys.executable, "-c", _SIMULATE, *files],
-        env=os.environ | {"PYTHONHASHSEED": "77"},
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    assert forked.stdout.split() == digests
+def _fork_paths(number: int) -> list[tuple[Scenario, str | None]]:
+    """Return scenarios and their digests: two siblings for each seed, and one without branches."""
+    forked: list[tuple[Scenario, str | None]] = []
+    with closing(BranchingSimulator()) as simulator:
+        for seed in range(number // 2):
+            path = draw_root(_SPACE, seed)
+            schedules = Schedules(Random(seed), path.past.topology)
+            trial.follow(simulator, path)
+            for keep in (True, False):
+                longer = schedules.disturb(path)
+                _, pause = trial.follow(simulator, longer, ["election", "new leader", "rollout under way"], keep=keep)
+                assert pause is not None
+                path = path.then(replace(longer.steps[-1], length_s=round(pause.at_s - path.end_s, 6)))
+            forked += [(one.scenario(), trial.heal(simulator, one).digest) for one in (schedules.disturb(path), path)]
+        kill = Fault(fault="kill", target=Target(select="etcd", take="one"), at_s=0.1)
+        plain = replace(path.past, experiment=replace(path.past.experiment, faults=[kill]))
+        return [*forked, (plain, simulator.run(plain, seed=path.seed).result.trace_digest)]
 
 
-def test_a_killed_simulator_leaves_no_process(tmp_path: Path) -> None:
-    file = tmp_path / "path.yaml"
-    file.write_text(dump(_paths()[0]))
-    command = [sys.executable, "-c", _SIMULATE, *[str(file)] * 100]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as simulator:
-        assert simulator.stdout is not None
-        simulator.stdout.readline()
-        running = _process_group(simulator.pid)
-        simulator.kill()
-    assert simulator.pid in running
-    assert 2 <= len(running) <= 3, "one that waits, and at most one that continues"
-    deadline = monotonic() + 10
-    while _process_group(simulator.pid):
-        assert monotonic() < deadline
-        sleep(0.05)
+def test_a_path_has_one_digest_with_or_without_forks_and_monitors_in_any_process(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PYTHONHASHSEED", "77")
+    forked = _in_worker(_fork_paths, int(os.environ.get("HA_PATHS", "4")))
+    assert len({digest for _, digest in forked}) == len(forked)
+    for scenario, digest in forked:
+        (tmp_path / "path.yaml").write_text(dump(scenario))
+        assert load(tmp_path / "path.yaml") == scenario
+        internals = [one for one in scenario.experiment.internals if one != "monitors"]
+        unmonitored = replace(scenario, experiment=replace(scenario.experiment, internals=internals))
+        assert run_scenario(unmonitored, seed=scenario.seed or 0)[0].result.trace_digest == digest
 
 
-def _process_group(leader: int) -> list[int]:
-    found = []
-    for pid in (int(path.name) for path in Path("/proc").iterdir() if path.name.isdecimal()):
-        with suppress(ProcessLookupError):
-            found += [pid] if os.getpgid(pid) == leader else []
-    return found
+def _fill_chain() -> tuple[int, int, float, int]:
+    """Pause a control plane often. Return processes, memory, simulated time, and the processes after the end."""
+    root = draw_root(_SPACE, 4)
+    with closing(BranchingSimulator()) as simulator:
+        for i in range(1, PROCESSES_MAX + 2):
+            assert isinstance(simulator.pause(root.scenario(), seed=4, at_s=i / 16), Pause)
+        chain = descendants(os.getpid())
+        used_bytes = memory_bytes([os.getpid(), *chain])
+    return len(chain), used_bytes, simulator.virtual_s, len(descendants(os.getpid()))
+
+
+def test_processes_and_memory_are_bounded_and_a_common_past_is_simulated_once() -> None:
+    waiting, used_bytes, virtual_s, left = _in_worker(_fill_chain)
+    assert (waiting, left) == (PROCESSES_MAX, 0)
+    assert used_bytes < 1 << 30
+    assert virtual_s == (PROCESSES_MAX - 1 + 2 + 3) / 16, "the last two pauses replace a process"
+
+
+def _grow_and_resume() -> tuple[list[Path], Path, list[Path]]:
+    first = next(tree for tree in (tasks.explore(_SPACE, seed) for seed in count()) if tree.rare)
+    rare, _ = first.rare[0]
+    return first.cases, rare, tasks.explore(_SPACE, 99, rare).cases
+
+
+def test_a_tree_has_distinct_cases_that_branch_at_several_depths_and_from_rare_states() -> None:
+    cases, rare, resumed = _in_worker(_grow_and_resume)
+    assert len({case.steps for case in cases}) == len(cases) > 10
+    parents = [case.steps[:-1] for case in cases]
+    assert len({len(parent) for parent in parents if parents.count(parent) > 1}) > 1
+    assert rare.steps in parents
+    assert len(resumed) > 10
+    assert all(case.past == rare.past and case.steps[: len(rare.steps)] == rare.steps for case in resumed)
+
+
+def _follow_root(space: Space, limit_s: float) -> tasks.Judged:
+    with closing(BranchingSimulator(limit_s=limit_s)) as simulator:
+        return trial.follow(simulator, draw_root(space, 0))[0]
+
+
+def _follow_broken_roots() -> list[tasks.Judged]:
+    return [_follow_root(replace(_SPACE, mutant="unknown"), 0.0), _follow_root(_SPACE, 0.001)]
+
+
+def test_a_fork_that_raises_or_exceeds_its_time_is_a_defect() -> None:
+    outcomes = [(judged.verdict, *judged.kinds) for judged in _in_worker(_follow_broken_roots)]
+    assert outcomes == [("defect", "KeyError"), ("defect", "ChildProcessError")]

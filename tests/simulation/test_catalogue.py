@@ -36,6 +36,8 @@ PAIRS = [
 
 def _with_light_load(spec: Scenario) -> Scenario:
     """The scenario with fewer requests and polls, which take most of the time of a simulation."""
+    if spec.experiment.expect.conviction is not None:
+        return spec  # the bug needs the full load
     workloads = [
         one if one.rate_per_s is None or one.type == "deployment" else replace(one, rate_per_s=one.rate_per_s / 3)
         for one in spec.experiment.workloads

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import sys
 from io import StringIO
 from pathlib import Path
@@ -12,6 +13,7 @@ from ha.cli import errors, replay
 from ha.cli.main import main
 from ha.experiment.simulation import run_scenario
 from ha.spec.load import load_scenario
+from tests.e2e.clients.conftest import require
 
 SCENARIO = """\
 apiVersion: ha/v1
@@ -37,7 +39,7 @@ def scenario(tmp_path: Path) -> str:
 
 
 def test_looking_around_does_not_change_the_run(
-    scenario: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    scenario: str, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     digests: list[str] = []
 
@@ -47,25 +49,46 @@ def test_looking_around_does_not_change_the_run(
         return run, trace
 
     monkeypatch.setattr(replay, "run_scenario", recorded)
-    monkeypatch.setattr(sys, "stdin", StringIO("logs etcd 5s\nlogs nothing\nstep 300ms\nstep -1s\ncontinue\n"))
-    assert main(["replay", scenario, "--until", "2s"]) == errors.OK
-    printed = capsys.readouterr().out
-    assert "2.000 s, phase faults" in printed
-    assert "2.300 s, phase faults" in printed
+    commands = "logs etcd 5s\nlogs nothing\nwhat-if pause etcd-leader\nstep 300ms\nstatus\nstep -1s\ncontinue\n"
+    monkeypatch.setattr(sys, "stdin", StringIO(commands))
+    assert main(["replay", scenario, "--until", "1s"]) == errors.OK
+    printed = capfd.readouterr().out
+    assert "1.000 s, phase faults" in printed
+    assert printed.count("1.300 s, phase faults") == 2
     assert "faults in force: kill etcd-leader" in printed
     assert "none: the node is down" in printed
     assert "became leader at term 2" in printed
     assert "unknown component 'nothing'" in printed
     assert "not a positive duration" in printed
-    assert "Passed" in printed
+    what_if, original = (line for line in printed.splitlines() if "Passed" in line)
+    assert "two of three etcd members" in what_if
+    assert "two of three etcd members" not in original
     assert digests == [run_scenario(load_scenario(scenario, None).scenario, seed=3)[1].digest()]
 
 
 def test_end_of_input_ends_the_simulation(
-    scenario: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    scenario: str, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(sys, "stdin", StringIO(""))
     assert main(["replay", scenario, "--until", "100ms"]) == errors.OK
-    printed = capsys.readouterr().out
+    printed = capfd.readouterr().out
     assert "0.100 s, phase up" in printed
     assert "Passed" not in printed
+
+
+def test_kubectl_reads_but_does_not_write(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
+    require(Path(shutil.which("kubectl") or "kubectl"))
+    monkeypatch.setattr(sys, "stdin", StringIO("kubectl delete nodes --all\nkubectl get nodes -o name\n"))
+    monkeypatch.setattr("ha.cli.console._COLUMNS_WITHOUT_TERMINAL", 50)
+    assert main(["replay", "single-node", "--seed", "1", "--until", "1s"]) == errors.OK
+    printed = capfd.readouterr()
+    assert "\ncontrol-plane-1   " in printed.out, "a narrow table does not split the name of a node"
+    assert "BadRequest" in printed.err
+    assert "node/control-plane-1" in printed.out
+
+
+def test_a_new_seed_is_printed(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setattr(sys, "stdin", StringIO(""))
+    monkeypatch.setattr(replay, "randbelow", lambda _: 41)
+    assert main(["replay", "store-kill-leader", "--until", "1ms"]) == errors.OK
+    assert "--seed 41" in capfd.readouterr().err

@@ -5,10 +5,10 @@ Read in this order: `scheduling` (how trio becomes deterministic), `clock`, `wir
 `fork` copies a running simulation. `trace` shows whether two runs were the same.
 """
 
-from ha.world.sim.clock import StuckError, call_after, interrupt
+from ha.world.sim.clock import StuckError, call_after, call_first, interrupt
 from ha.world.sim.escape import EscapeError
 from ha.world.sim.fork import fork, run_in_fork
-from ha.world.sim.scheduling import simulate
+from ha.world.sim.scheduling import current_node, simulate
 from ha.world.sim.trace import Trace, first_difference
 from ha.world.sim.world import SimWorld, open_world
 
@@ -18,6 +18,8 @@ __all__ = [
     "StuckError",
     "Trace",
     "call_after",
+    "call_first",
+    "current_node",
     "first_difference",
     "fork",
     "interrupt",

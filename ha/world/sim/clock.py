@@ -69,17 +69,22 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
         """Call `event` at that time, or as soon as no task can run if the time has passed. Ties run in call order."""
         heappush(self._events, (at, next(self._order), event))
 
+    def call_first(self, at: float, event: Callable[[], None]) -> None:
+        """As `call_at`, but before the other events of that time. Scheduling it does not alter the run."""
+        heappush(self._events, (at, -1 - next(self._order), event))
+
     def _autojump(self) -> None:
         runner = trio._core._run.GLOBAL_RUN_CONTEXT.runner  # noqa: SLF001  (trio is pinned)
         events = self._events
         runnable = runner.runq
         deadline = runner.deadlines.next_deadline()
         while events and events[0][0] <= deadline:
-            at, _, event = heappop(events)
+            at, order, event = heappop(events)
             if at > self._now:
                 self._now, self._reads = at, 0
             event()
-            self._collect_garbage()
+            if order >= 0:
+                self._collect_garbage()
             if runnable:
                 return
             deadline = runner.deadlines.next_deadline()
@@ -119,6 +124,11 @@ def call_after(delay_s: float, event: Callable[[], None]) -> None:
         clock().call_at(clock().current_time() + delay_s, event)
     else:
         event()
+
+
+def call_first(at: float, event: Callable[[], None]) -> None:
+    """See `SimClock.call_first`."""
+    clock().call_first(at, event)
 
 
 def interrupt() -> None:

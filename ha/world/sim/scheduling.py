@@ -41,6 +41,12 @@ assert trio.__version__ == "0.35.0", (
 )
 
 
+def current_node() -> str | None:
+    """Return the node of the current task. None outside the cluster, and in a process that was killed."""
+    process: Any = PROCESS.get()
+    return None if process is None or process.is_killed else str(process.host.node)
+
+
 def simulate(main: Callable[[], Awaitable[T]], *, seed: int) -> T:
     """Run `main` in virtual time, deterministically.
 

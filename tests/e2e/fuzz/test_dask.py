@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from ha.fuzz import trial
+from ha.fuzz import tasks
+from ha.fuzz.cases import draw_root
 from ha.fuzz.dask import ClusterError, cluster
 from ha.fuzz.tasks import Space
 from ha.fuzz.workers import WorkerLostError, processes
@@ -63,19 +64,20 @@ def end() -> None:
 
 
 @pytest.mark.timeout(240)
-async def test_a_seed_has_the_same_result_on_a_cluster(scheduler: str) -> None:
+async def test_a_path_grows_the_same_tree_on_a_cluster(scheduler: str) -> None:
     topology = load_topology("etcd-3")
-    space = Space(topology=topology)
+    space = Space(topology=topology, mutant="lost-compare")
     async with cluster(scheduler) as workers:
         assert workers.count == 1
         assert await workers.call(pid) != os.getpid()
-        there = await workers.call(trial.judge, space, 7)
+        there = await workers.call(tasks.explore, space, 7, draw_root(space, 2))
         with pytest.raises(WorkerLostError):
             await workers.call(end)
     async with processes(1) as workers:
-        here = await workers.call(trial.judge, space, 7)
+        here = await workers.call(tasks.explore, space, 7, draw_root(space, 2))
     assert there == here
-    assert there.digest
+    assert there.finding is not None
+    assert there.finding.judged.digest
 
 
 async def test_an_unreachable_cluster_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -90,4 +92,12 @@ async def test_without_dask_the_error_names_the_extra_to_install(monkeypatch: py
     monkeypatch.setitem(sys.modules, "distributed", None)
     with pytest.raises(ClusterError, match="cluster"):
         async with cluster("tcp://127.0.0.1:9"):
+            pass
+
+
+async def test_a_malformed_address_starts_no_client(monkeypatch: pytest.MonkeyPatch) -> None:
+    _need_dask()
+    monkeypatch.setattr("distributed.Client", None)
+    with pytest.raises(ClusterError, match="port"):
+        async with cluster("scheduler"):
             pass

@@ -84,6 +84,6 @@ def test_the_scoreboard_has_the_checker_and_the_times_of_a_planted_bug(tmp_path:
     (scores,) = result.tables
     assert [line[0] for line in scores.rows] == ["lost-compare"]
     assert scores.rows[0][1:3] == ["store-model", "1 of 1"]
-    branched_s, unbranched_s = (sum(float(line[column] or 0) for line in scores.rows) for column in (4, 5))
-    assert branched_s > unbranched_s / 2 > 0, "the time of forked processes counts"
+    rate = next(row for row in result.rows if row.name == "cases per core minute")
+    assert 1 < (rate.ratio or 0) < 100, "the time of forked processes counts"
     assert len(listener.steps) == 1

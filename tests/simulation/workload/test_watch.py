@@ -15,13 +15,15 @@ from ha.spec import Experiment, Fault, Scenario, Target, Workload
 from ha.spec.load import load_topology
 
 
-def run(directory: Path, name: str, writers: Workload, fault: Fault) -> tuple[Run, list[WatchRecord]]:
+def run(
+    directory: Path, name: str, writers: Workload, fault: Fault, *others: Workload
+) -> tuple[Run, list[WatchRecord]]:
     experiment = Experiment(
         name="e",
         claim="It works.",
         topologies=[name],
         duration_s=8.0,
-        workloads=[writers, Workload(type="watch", clients=10)],
+        workloads=[writers, Workload(type="watch", clients=10), *others],
         faults=[fault],
     )
     done, _ = run_scenario(
@@ -98,9 +100,10 @@ def test_watchers_have_different_interests(store: tuple[Run, list[WatchRecord]])
 
 
 def test_a_watcher_lists_again_if_its_revision_is_too_old(tmp_path: Path) -> None:
-    """A restarted API server has no changes from before its start."""
-    fault = Fault(fault="kill", target=Target(select="etcd-leader"), at_s=3.0, for_s=1.0)
-    done, records = run(tmp_path, "single-node", Workload(type="register", clients=3, rate_per_s=30.0, keys=4), fault)
+    """A restarted API server has no changes from before its start. Direct puts raise the revision meanwhile."""
+    fault = Fault(fault="kill", target=Target(select="etcd-leader", component="kube-apiserver"), at_s=3.0, for_s=1.0)
+    writers = Workload(type="register", clients=3, rate_per_s=30.0, keys=4)
+    done, records = run(tmp_path, "single-node", writers, fault, Workload(type="put", clients=1, rate_per_s=20.0))
     assert done.result.verdict == "pass", done.result.reason
     late = [one for one in records if isinstance(one, WatchEnded) and one.reason == "compacted"]
     assert late

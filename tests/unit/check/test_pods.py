@@ -3,8 +3,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from ha.check.pods import Eviction, deployments_unknown, violations
-from ha.history import DeploymentSample, Event, LeaseChange, NodeCondition, PodChange, PodRun, PodsRunning
+from ha.check.pods import Eviction, deployments_unknown, exceeded_budgets, violations
+from ha.history import BudgetChange, DeploymentSample, Event, LeaseChange, NodeCondition, PodChange, PodRun, PodsRunning
 from ha.history.result import FaultRecord, NodeRecord
 
 EVICTION = Eviction(within_s=10.0, after_disturbance_s=20.0)
@@ -112,6 +112,13 @@ def test_pods_need_no_replacement_if_the_node_was_not_lost_long_enough(fault: Fa
     assert found([*BEFORE, *AFTER], fault) == []
 
 
+def test_pods_that_belong_to_a_lost_node_must_become_unready() -> None:
+    daemon = replace(pod("d", "worker-1"), owner="DaemonSet/proxy")
+    events = [*BEFORE, *AFTER, pod("c", "worker-2", 15.0), daemon]
+    assert found(events, lost()) == ["Pod d is still ready although worker-1 is lost"]
+    assert found([*events, replace(daemon, at_s=11.0, ready=False)], lost()) == []
+
+
 def test_end_of_another_fault_restarts_the_time_limit() -> None:
     events = [*BEFORE, *AFTER]
     other = lost("control-plane-1", start_s=8.0, end_s=15.0)
@@ -165,3 +172,18 @@ def test_an_identity_may_run_again_but_not_twice() -> None:
     assert found([first, run("b", "worker-2", 5, 12, name="db-1"), run("a", "worker-1", 8, 10)]) == []
     assert len(found([run("b", "worker-2", 8.9, 12), first])) == 1
     assert len(found([first, run("b", "worker-2", 2, 3), run("c", "worker-2", 4, 5)])) == 2
+
+
+def test_every_observed_budget_limits_the_evictions_of_its_pods() -> None:
+    def change(at_s: float, uid: str, owner: str = "StatefulSet/db") -> PodChange:
+        state = {"phase": "Running", "ready": at_s == 0, "evicted": at_s > 0}
+        return PodChange(at_s=at_s, namespace="ns", name=uid, uid=uid, node="n", owner=owner, **state)
+
+    def violated_s(min_available: int, since_s: float = 0, namespace: str = "ns") -> list[float | None]:
+        demand = {"min_available": min_available, "owners": ["StatefulSet/db"]}
+        budget = BudgetChange(at_s=9, namespace=namespace, name="b", since_s=since_s, **demand)
+        return [violation.at_s for violation in exceeded_budgets([*changes, budget])]
+
+    changes = [*(change(0, uid) for uid in "abc"), change(0, "x", "Job/other"), change(1, "a"), change(2, "b")]
+    assert violated_s(2) == [2]
+    assert violated_s(1) == violated_s(2, since_s=3) == violated_s(2, namespace="other") == []

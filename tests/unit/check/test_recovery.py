@@ -81,6 +81,12 @@ def test_ejection_of_another_backend_does_not_count():
     assert recovery.not_reached == ["load_balancer_detection"]
 
 
+@pytest.mark.parametrize(("fault", "not_reached"), [("slow-disk", []), ("pause", ["load_balancer_detection"])])
+def test_only_a_fault_that_stops_the_node_again_ends_the_measurement(fault, not_reached):
+    events = [backend(1, CP1, up=True), inject(10, CP1), inject(10.1, CP1, fault=fault), backend(11, CP1, up=False)]
+    assert recoveries(events, [], NODES)[0].not_reached == not_reached
+
+
 def test_backend_already_ejected_needs_no_detection():
     recovery = one([backend(1, CP1, up=True), backend(2, CP1, up=False), inject(10, CP1)])
     assert recovery.not_reached == []

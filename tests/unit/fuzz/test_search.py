@@ -10,10 +10,9 @@ import pytest
 import trio
 
 from ha.fuzz import tasks
-from ha.fuzz.cases import cases
-from ha.fuzz.drawing import draw
+from ha.fuzz.cases import draw_root
 from ha.fuzz.search import Failure, Limits, Tally, search
-from ha.fuzz.tasks import Judged, Shrunk, Space
+from ha.fuzz.tasks import Explored, Finding, Judged, Shrunk, Space
 from ha.fuzz.workers import WorkerLostError
 from ha.spec.load import load, load_topology
 
@@ -22,52 +21,46 @@ SPACE = Space(topology=_TOPOLOGY)
 
 
 class Workers:
-    """Every call takes `case_s`. `failing`: the kinds of failure by seed."""
+    """A tree takes `case_s`, and a later one slightly longer. `failing`: the kinds of failure by seed."""
 
     def __init__(self, failing: dict[int, list[str]] | None = None, *, count: int = 1, case_s: float = 1.0) -> None:
         self.count, self.case_s = count, case_s
         self.failing = failing or {}
         self.calls: list[tuple[str, int]] = []
+        self.roots: dict[int, object] = {}
+        self.limit_s = 0.0
         self.lost: set[int] = set()
         self.cancelled: list[int] = []
 
     async def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        _, seed, *_ = arguments
+        if function is tasks.shrink:
+            finding, _ = arguments
+            self.calls.append(("shrink", finding.path.seed))
+            await trio.sleep(self.case_s)
+            return Shrunk(scenario=finding.path.scenario(), judged=finding.judged, tried=7, repeats=True)
+        _, seed, root, self.limit_s = arguments
+        self.roots[seed] = root
         self.calls.append((function.__name__, seed))
         try:
-            await trio.sleep(self.case_s)
+            await trio.sleep(self.case_s + seed / 1e9)
         except trio.Cancelled:
             self.cancelled.append(seed)
             raise
         if seed in self.lost:
             raise WorkerLostError("ended with exit code -9")
-        judged = self._judged(seed)
-        if function is tasks.judge:
-            return judged
-        assert function is tasks.shrink
-        return Shrunk(scenario=draw(cases(SPACE, seed), seed), judged=judged, tried=7, repeats=True)
-
-    def _judged(self, seed: int) -> Judged:
-        kinds = self.failing.get(seed, [])
-        verdict = "fail" if kinds else "pass"
-        features = frozenset({seed % 3})
-        return Judged(
-            seed=seed,
-            verdict=verdict,
-            kinds=kinds,
-            reason="Because.",
-            virtual_s=10.0,
-            attested_faults=2,
-            features=features,
-        )
+        path, features = draw_root(SPACE, seed), {seed % 2}
+        explored = Explored(cases=[path], virtual_s=10.0, attested_faults=2, features=features, rare=[(path, features)])
+        if seed in self.failing:
+            explored.finding = Finding(judged=Judged(verdict="fail", kinds=self.failing[seed]), path=path)
+        return explored
 
 
 class Listener:
     def __init__(self) -> None:
         self.calls: list[str] = []
 
-    def failure_found(self, judged: Judged) -> None:
-        self.calls.append(f"found {judged.seed}")
+    def failure_found(self, seed: int, judged: Judged) -> None:
+        self.calls.append(f"found {seed}")
 
     def failure_shrunk(self, failure: Failure) -> None:
         self.calls.append(f"failure {failure.seed}")
@@ -88,36 +81,47 @@ async def searched(workers: Workers, limits: Limits, directory: Path = Path("/no
 async def test_every_seed_runs_once(autojump_clock: trio.abc.Clock) -> None:
     workers = Workers(count=3)
     tally, _ = await searched(workers, Limits(first_seed=5, seeds=10))
-    assert sorted(workers.calls) == [("judge", seed) for seed in range(5, 15)]
-    assert (tally.seeds, tally.virtual_s, tally.attested_faults, tally.features) == (10, 100.0, 20, {0, 1, 2})
+    assert sorted(workers.calls) == [("explore", seed) for seed in range(5, 15)]
+    assert (tally.seeds, tally.virtual_s, tally.attested_faults, tally.features) == (10, 100.0, 20, {0, 1})
     assert tally.failures == []
     assert tally.wall_s == pytest.approx(4.0)
 
 
-async def test_a_budget_ends_the_search_and_cancels_running_cases(autojump_clock: trio.abc.Clock) -> None:
+async def test_the_last_tree_gets_the_rest_of_the_budget(autojump_clock: trio.abc.Clock) -> None:
     workers = Workers()
     tally, _ = await searched(workers, Limits(budget_s=4.5))
-    assert tally.seeds == 4
-    assert workers.cancelled == [4]
+    assert (tally.seeds, workers.limit_s) == (5, pytest.approx(0.5))
+
+
+async def test_some_trees_start_from_the_rarest_state_of_earlier_ones(autojump_clock: trio.abc.Clock) -> None:
+    workers = Workers()
+    await searched(workers, Limits(seeds=4))
+    assert workers.roots == {0: None, 1: None, 2: None, 3: draw_root(SPACE, 1)}
 
 
 async def test_the_first_failure_is_shrunk_and_ends_the_search(autojump_clock: trio.abc.Clock, tmp_path: Path) -> None:
     workers = Workers({2: ["durability", "crash"], 3: ["crash"]})
     tally, listener = await searched(workers, Limits(seeds=10), tmp_path)
-    assert workers.calls == [("judge", 0), ("judge", 1), ("judge", 2), ("shrink", 2)]
+    assert workers.calls == [("explore", 0), ("explore", 1), ("explore", 2), ("shrink", 2)]
     [failure] = tally.failures
     assert (failure.seed, failure.kinds, failure.tried, failure.nodes) == (2, ["durability", "crash"], 7, 3)
     assert failure.repro == str(tmp_path / "0-2.yaml")
     assert listener.calls == ["found 2", "failure 2"]
-    assert load(tmp_path / "0-2.yaml") == draw(cases(SPACE, 2), 2)
+    assert load(tmp_path / "0-2.yaml") == draw_root(SPACE, 2).scenario()
     assert (tmp_path / "0-2.yaml").read_text().startswith("# Found by ha fuzz, seed 2: fail (durability")
 
 
-async def test_failures_of_parallel_workers_count(autojump_clock: trio.abc.Clock, tmp_path: Path) -> None:
-    workers = Workers({0: ["durability"], tasks.FUTURES: ["crash"]}, count=2)
+async def test_an_interrupt_during_shrinking_keeps_the_failure(autojump_clock: trio.abc.Clock, tmp_path: Path) -> None:
+    with trio.move_on_after(1.5) as scope:
+        await searched(Workers({0: ["durability"]}), Limits(), tmp_path)
+    assert scope.cancelled_caught
+    assert load(tmp_path / "0-0.yaml") == draw_root(SPACE, 0).scenario()
+
+
+async def test_a_failure_cancels_the_other_trees(autojump_clock: trio.abc.Clock, tmp_path: Path) -> None:
+    workers = Workers({0: ["durability"]}, count=2)
     tally, _ = await searched(workers, Limits(seeds=10), tmp_path)
-    assert sorted(failure.seed for failure in tally.failures) == [0, tasks.FUTURES]
-    assert tally.seeds == 2
+    assert (tally.seeds, workers.cancelled) == (1, [1])
 
 
 async def test_keep_going_shrinks_the_first_failure_of_each_kind(

@@ -3,8 +3,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from ha.history import Operation
 from ha.history.result import Claim, Result, Run, Unavailability, Window
-from ha.report.finding import finding
+from ha.report.finding import finding, partial_outage
 from tests.unit.report.sample import CONTROL_PLANES, KILL_S, sample
 
 RUN = sample()
@@ -84,3 +85,25 @@ def test_fault_during_an_operation_is_the_cause_of_its_delay() -> None:
     assert finding(changed(unavailability={"rollout": waited})) == (
         "Rollouts stopped for 3.00 s: the etcd leader's node was down"
     )
+
+
+@pytest.mark.parametrize(("completed_s", "how"), [(KILL_S + 1.5, "within 500 ms"), (None, "or timed out")])
+def test_partial_outage_names_the_requests_that_went_on(completed_s: float | None, how: str) -> None:
+    read = Operation(
+        workload="w", client=0, type="read", key="k", invoked_s=KILL_S + 1, completed_s=completed_s, outcome="fail"
+    )
+    cached = msgspec.structs.replace(read, type="cached-read", completed_s=KILL_S + 1.1, outcome="ok")
+    run = changed(unavailability={"write": outage(5.0)})
+    assert partial_outage(msgspec.structs.replace(run, operations=[read])) == []
+    assert partial_outage(msgspec.structs.replace(run, operations=[read, cached])) == [
+        f"consistent reads failed {how}",
+        "cached reads went on",
+    ]
+
+
+def test_requests_that_wait_for_the_end_of_an_outage_count_as_unavailable() -> None:
+    read = Operation(
+        workload="w", client=0, type="read", key="k", invoked_s=KILL_S + 1, completed_s=KILL_S + 5, outcome="ok"
+    )
+    run = changed(unavailability={"write": outage(5.0)})
+    assert partial_outage(msgspec.structs.replace(run, operations=[read])) == []

@@ -78,6 +78,7 @@ FIELDS: dict[str, list[str]] = {
         "faults[4].for",
     ],
     "fault-lasts-beyond-the-end": ["faults[0].for"],
+    "branch-times": ["branches[0].at", "branches[1].at"],
     "fault-moments": [
         "experiment.faults[0].at",
         "experiment.faults[1].every",

@@ -58,7 +58,8 @@ def test_no_value_is_written_twice_and_every_kind_of_request_is_made() -> None:
     for n in range(2000):
         request = generator.next(0.0)
         kinds[type(request)] += 1
-        generator.update(done(request, StoreAnswer(n + 2, ttl_s=TTL_S, responses=[])))
+        if not isinstance(request, Compact):  # it would be repeated until it is refused
+            generator.update(done(request, StoreAnswer(n + 2, ttl_s=TTL_S, responses=[])))
         ops = [request, *request.success, *request.failure] if isinstance(request, Txn) else [request]
         values += [op.value for op in ops if isinstance(op, Put)]
     assert len(values) == len(set(values))

@@ -1,0 +1,51 @@
+"""Shrinks the limits of the components of a simulation, so that a light and short load reaches them.
+
+The code for a full buffer, a second page or a timeout hardly runs otherwise. FoundationDB's simulator does the same.
+Watches of the API change only for ConfigMaps, which the clients write: the observer must see every change of a Pod.
+"""
+# ruff: noqa: SLF001  (the limits are private)
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager
+
+import trio
+
+from ha.controlplane.apiserver import cache
+from ha.controlplane.apiserver.strategy import Strategy
+from ha.controlplane.apiserver.watching import Watcher
+from ha.etcd import watch
+from ha.kube import informer
+from ha.kube.kinds import CONFIG_MAP
+from ha.raft import replication, snapshots
+from ha.raft.waiting import Timeouts
+from ha.world.sim.escape import patched
+
+_BOOKMARK_S = 0.2
+_TIMEOUT_SHARE = 0.15
+"""Of etcd's request timeout. That is shorter than the timeout of the clients."""
+
+
+def small_buffers() -> AbstractContextManager[None]:
+    init_cache, init_timeouts, bookmark_s = cache.ResourceCache.__init__, Timeouts.__init__, Watcher._next_bookmark_s
+
+    def init_small_cache(self: cache.ResourceCache, strategy: Strategy, *, log_size: int) -> None:
+        init_cache(self, strategy, log_size=2 if strategy.kind is CONFIG_MAP else log_size)
+
+    def early_bookmark_s(self: Watcher) -> float:
+        is_early = self._kind is CONFIG_MAP and self._options.bookmarks
+        return trio.current_time() + _BOOKMARK_S if is_early else bookmark_s(self)
+
+    return patched(
+        [
+            (watch, "BUFFERED_EVENTS_MAX", 1),
+            (watch, "CATCH_UP_EVENTS", 12),
+            (replication, "BATCH_BYTES", 512),
+            (snapshots, "CHUNK_BYTES", min(2048, snapshots.CHUNK_BYTES)),
+            (Timeouts, "__init__", lambda self, timeout_s: init_timeouts(self, _TIMEOUT_SHARE * timeout_s)),
+            (cache, "_PAGE", 20),
+            (cache.ResourceCache, "__init__", init_small_cache),
+            (Watcher, "_next_bookmark_s", early_bookmark_s),
+            (informer, "_PAGE", 4),
+        ]
+    )

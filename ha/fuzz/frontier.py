@@ -1,0 +1,38 @@
+"""The rarest states that the trees of a search have reached. Some later trees start from them, on any worker."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from ha.fuzz.cases import is_store_alone
+from ha.fuzz.paths import Path
+from ha.fuzz.tasks import Explored, Space
+
+PATHS_MAX = 200
+_STEPS_MAX = 16
+"""A longer path takes too long to rebuild, and its history too long to check."""
+_RESUME_EVERY = 4
+
+
+class Frontier:
+    def __init__(self, space: Space) -> None:
+        self._space = space
+        self._trees: Counter[int] = Counter()
+        """The number of trees that had each feature."""
+        self._paths: list[tuple[Path, set[int]]] = []
+        """Paths with the features of their last step, rarest first."""
+
+    def add(self, explored: Explored) -> None:
+        self._trees.update(explored.features)
+        if explored.finding is None:
+            self._paths += [one for one in explored.rare if len(one[0].steps) <= _STEPS_MAX]
+        self._paths.sort(key=lambda one: -sum(self._trees[feature] ** -2 for feature in one[1]))
+        del self._paths[PATHS_MAX:]
+
+    def take_root(self, seed: int) -> Path | None:
+        """Remove and return the path from which the tree of a seed starts. None: it boots a new cluster."""
+        if (seed + 1) % _RESUME_EVERY == 0:
+            for i, (path, _) in enumerate(self._paths):
+                if path.past.topology.store_alone == is_store_alone(self._space, seed):
+                    return self._paths.pop(i)[0]
+        return None

@@ -1,0 +1,74 @@
+"""A path leads to one state of a simulated cluster: a past, and the steps that follow it.
+
+A path is small, and rebuilds its state in any process. So workers exchange paths, never states.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+import msgspec
+from msgspec.structs import replace
+
+from ha.spec import Branch, Fault, Liveness, Scenario, rules
+
+
+class Step(msgspec.Struct, frozen=True, kw_only=True):
+    """A part of a simulation that starts with a new seed. It becomes a `Branch` of the scenario."""
+
+    seed: int
+    length_s: float
+    faults: tuple[Fault, ...] = ()
+    """Their times count from the start of the step. They begin within the step, and may outlast it."""
+
+
+class Path(msgspec.Struct, frozen=True, kw_only=True):
+    """Everything that is needed to repeat a case."""
+
+    past: Scenario
+    """The cluster, its clients and the first seed, without faults."""
+    steps: tuple[Step, ...] = ()
+    liveness: Liveness | None = None
+
+    @property
+    def seed(self) -> int:
+        assert self.past.seed is not None, "a past has a seed"
+        return self.past.seed
+
+    @property
+    def end_s(self) -> float:
+        """The end of the last step, from the start of the load."""
+        return round(sum(step.length_s for step in self.steps), 6)
+
+    def then(self, step: Step) -> Path:
+        return replace(self, steps=(*self.steps, step))
+
+    def scenario(self) -> Scenario:
+        """Return the scenario that follows the path. Its load lasts until the faults have ended."""
+        at_s, branches, faults = 0.0, [], []
+        for step in self.steps:
+            branches.append(Branch(at_s=at_s, seed=step.seed))
+            faults += [replace(fault, at_s=round(at_s + fault.at_s, 6)) for fault in step.faults]
+            at_s = round(at_s + step.length_s, 6)
+        duration_s = max([at_s, *(round(fault.at_s + fault.for_s + 0.001, 3) for fault in faults if fault.for_s)])
+        experiment = replace(self.past.experiment, faults=faults, duration_s=duration_s, liveness=self.liveness)
+        return replace(self.past, experiment=experiment, branches=branches)
+
+    def is_valid(self) -> bool:
+        """Report whether the scenario passes validation, and wipes no more disks than the cluster tolerates."""
+        problems: list[str] = []
+
+        def report(field: str, message: str, *, allowed: str = "", near: str = "") -> None:
+            problems.append(f"{field}: {message} {allowed} {near}")
+
+        shape, experiment = self.past.topology, self.scenario().experiment
+        rules.experiment(experiment, (), report)
+        rules.combination(shape, experiment, report)
+        members = shape.names(shape.etcd_role)
+        lost_disks = sum(
+            1 if fault.target.select in (*members, "etcd-leader") or fault.target.take == "one" else inf
+            for fault in experiment.faults
+            if fault.fault == "wipe-disk"
+        )
+        # A wiped member can rejoin only through a majority of the others. The core of a liveness check may lack one.
+        return not problems and lost_disks <= (0 if self.liveness else (len(members) - 1) // 2)

@@ -1,0 +1,107 @@
+"""Shrinks a failing path: fewer steps, faults, clients and nodes.
+
+A candidate continues from the last state that it shares with the candidate before it. So each pass goes from the last
+step to the first, and only then removes clients and nodes. Any change alters all later random choices, so a failure may
+vanish by chance. The removal of a step is therefore tried with two seeds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from functools import partial
+
+import msgspec
+from msgspec.structs import replace
+
+from ha.experiment.branching import PROCESSES_MAX, BranchingSimulator
+from ha.fuzz import trial
+from ha.fuzz.paths import Path
+from ha.fuzz.tasks import Finding, Shrunk
+
+_SEEDS = 2
+_LIMIT_S_PER_NODE = 4.0
+"""CPU time per node for one candidate. A broken cluster can be so busy that virtual time hardly advances."""
+
+
+def shrink(finding: Finding, is_late: Callable[[], bool]) -> Shrunk:
+    """Return the simplest case found that fails the same checker. The process must not have other threads.
+
+    If healing the case reveals a lost write, preserve that failure instead, unless a monitor reported the case.
+    """
+    assert finding.path is not None, "only a finding with a path can be shrunk"
+    path, kind, is_healed = finding.path, finding.judged.kinds[0], finding.is_healed
+    tried: set[bytes] = set()
+
+    def fails(case: Path) -> bool:
+        key = msgspec.json.encode(case)
+        if key in tried or is_late():
+            return False
+        tried.add(key)
+        if is_healed:
+            return kind in trial.heal(simulator, case).kinds
+        return kind in trial.follow(simulator, case)[0].kinds
+
+    def keep_states(case: Path) -> None:
+        for count in range(1, len(case.steps))[2 - PROCESSES_MAX :]:
+            trial.follow(simulator, replace(case, steps=case.steps[:count]))
+
+    with closing(BranchingSimulator(limit_s=_LIMIT_S_PER_NODE * len(path.past.topology.node_roles))) as simulator:
+        keep_states(path)
+        if kind != "monitors" and not is_healed and trial.WORST in trial.heal(simulator, path).kinds:
+            kind, is_healed = trial.WORST, True
+        while (simpler := simplify(path, fails)) != path:
+            path = simpler
+            keep_states(path)
+    with closing(BranchingSimulator()) as simulator:
+        trial.follow(simulator, path)
+        forked = trial.heal(simulator, path)
+    again = trial.heal(None, path)
+    return Shrunk(
+        scenario=path.scenario(),
+        judged=again if again.kinds else replace(finding.judged, verdict="defect"),
+        tried=len(tried) + 1,
+        repeats=bool(again.kinds) and (forked.kinds, forked.digest) == (again.kinds, again.digest),
+    )
+
+
+def simplify(path: Path, fails: Callable[[Path], bool]) -> Path:
+    """Make one pass over a failing path, and keep each simplification that still fails."""
+    of_steps: list[Callable[[Path], Iterator[Path]]] = [
+        partial(_simpler_steps, from_end=i) for i in range(1, len(path.steps) + 1)
+    ]
+    for candidates in (*of_steps, _simpler_pasts):
+        while simpler := next((one for one in candidates(path) if one.is_valid() and fails(one)), None):
+            path = simpler
+    return path
+
+
+def _simpler_steps(path: Path, from_end: int) -> Iterator[Path]:
+    i = len(path.steps) - from_end
+    if i < 0:
+        return
+    before, step, after = path.steps[:i], path.steps[i], path.steps[i + 1 :]
+    if after:
+        for offset in range(_SEEDS):
+            yield replace(path, steps=(*before, replace(after[0], seed=after[0].seed + offset), *after[1:]))
+    elif before:
+        yield replace(path, steps=before)
+    for fault in step.faults:
+        fewer = tuple(other for other in step.faults if other is not fault)
+        yield replace(path, steps=(*before, replace(step, faults=fewer), *after))
+
+
+def _simpler_pasts(path: Path) -> Iterator[Path]:
+    past, experiment, shape = path.past, path.past.experiment, path.past.topology
+    if path.liveness is not None:
+        yield replace(path, liveness=None)
+    for workload in experiment.workloads[1:]:  # watchers need the first one
+        fewer = [other for other in experiment.workloads if other is not workload]
+        yield replace(path, past=replace(past, experiment=replace(experiment, workloads=fewer)))
+    if shape.count("worker"):
+        nodes = [group for group in shape.nodes if group.role != "worker"]
+        yield replace(path, past=replace(past, topology=replace(shape, nodes=nodes)))
+    if shape.count(shape.etcd_role) > 3:
+        nodes = [replace(group, count=min(3, group.count)) for group in shape.nodes]
+        three = replace(shape, name=f"{shape.name.rpartition('-')[0]}-3", nodes=nodes)
+        yield replace(path, past=replace(past, topology=three, experiment=replace(experiment, topologies=[three.name])))

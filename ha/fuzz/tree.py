@@ -1,0 +1,171 @@
+"""Grows a tree of cases from one state, depth first.
+
+Each case adds one short step to a path that has passed, and checks the history so far. It neither boots nor heals a
+cluster, so it costs only that step. A step may end early at a rare state. Each stop at a state makes the next stop at
+that state less likely.
+
+Each state has a budget: the number of steps with faults that may follow it. A child in a rare state inherits most of
+the remaining budget. A child with new features inherits less, and other children inherit nothing. A step that only
+waits is free, and inherits the whole budget.
+
+A path without a budget continues until its faults end, because many bugs appear only when a node returns.
+
+Some checkers need a healed cluster. Healing costs as much as several steps, so a tree heals at most two paths.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from contextlib import closing
+from typing import NamedTuple, get_args
+
+from msgspec.structs import replace
+
+from ha.chaos.injector import describe
+from ha.experiment.branching import BranchingSimulator
+from ha.experiment.monitors import RareState, Sighting
+from ha.fuzz import trial
+from ha.fuzz.features import State
+from ha.fuzz.paths import Path
+from ha.fuzz.schedules import Schedules
+from ha.fuzz.shapes import unit_s
+from ha.fuzz.tasks import Explored, Finding, Generation, Judged
+from ha.history import FaultEvent
+from ha.world import Random
+
+_BUDGET = 10
+_SHARE_OF_RARE, _SHARE_OF_NEW = 0.8, 0.6
+_OVERLAP = 0.4
+"""The probability that a step adds faults before the cluster has recovered from earlier ones."""
+
+
+class _Node(NamedTuple):
+    """A state of the tree."""
+
+    path: Path
+    state: State
+    rare: Sighting | None = None
+    is_new: bool = True
+
+
+def explore(root: Path, seed: int, is_late: Callable[[], bool]) -> Explored:
+    """Grow a tree until its budget is spent, a case fails, or `is_late`. The process must not have other threads."""
+    with closing(BranchingSimulator()) as simulator:
+        tree = _Tree(simulator, root, Random(f"{seed}/tree"), is_late)
+        tree.grow()
+        return replace(tree.explored, virtual_s=simulator.virtual_s)
+
+
+class _Tree:
+    def __init__(self, simulator: BranchingSimulator, root: Path, random: Random, is_late: Callable[[], bool]) -> None:
+        self.explored = Explored()
+        self._simulator = simulator
+        self._root = root
+        self._random = random
+        self._is_late = is_late
+        self._schedules = Schedules(random, root.past.topology)
+        self._stops: Counter[RareState] = Counter()
+        self._reached: dict[int, str] = {}
+        """Rare states, by the seed of the step that ended there."""
+
+    def grow(self) -> None:
+        root = self._follow(_Node(self._root, State()), self._root, [])
+        if root is None:
+            return
+        self._branch(root, _BUDGET)
+        if len(root.path.steps) == 1 and (lost := self._schedules.lose_pods(root.path)):
+            self._heal(lost)
+
+    @property
+    def _is_over(self) -> bool:
+        return self.explored.finding is not None or self._is_late()
+
+    def _branch(self, node: _Node, budget: int) -> None:
+        """Spend a budget on the descendants of a state."""
+        while budget > 0:
+            waits = node.rare is None and self._is_disturbed(node.path) and self._random.random() > _OVERLAP
+            target = node.rare.node if node.rare else None
+            path = self._schedules.wait(node.path) if waits else self._schedules.disturb(node.path, target)
+            budget -= not waits
+            wanted = [one for one in get_args(RareState) if self._random.random() < 0.6 / (1 + self._stops[one]) ** 2]
+            child = self._follow(node, path, wanted if budget else [], keep=not waits)
+            if child is None:
+                return
+            share = 1 if waits else _SHARE_OF_RARE if child.rare else _SHARE_OF_NEW if child.is_new else 0
+            passed = round(share * budget)
+            if passed:
+                self._branch(child, passed)
+                budget -= passed
+            else:
+                self._end(child)
+
+    def _is_disturbed(self, path: Path) -> bool:
+        """Report whether a fault is active at the end of a path, or the cluster is still recovering from one."""
+        return self._recovered_at_s(path) > path.end_s
+
+    def _recovered_at_s(self, path: Path) -> float:
+        unit = unit_s(path.past.topology)
+        ends_s = (
+            fault.at_s + (fault.for_s or 0.0) + unit * (5 if fault.fault in ("kill", "wipe-disk", "restart") else 1)
+            for fault in path.scenario().experiment.faults
+        )
+        return max(ends_s, default=0.0)
+
+    def _end(self, node: _Node) -> None:
+        """Continue a path until its faults end. Heal it if it is the first path of the tree to finish."""
+        last: _Node | None = node
+        while last is not None and self._is_disturbed(last.path):
+            last = self._follow(last, self._schedules.wait(last.path), [], keep=False)
+        if last is not None and not self.explored.healed:
+            has_core = not last.path.past.topology.store_alone or self._random.random() < 0.4
+            self._heal(self._schedules.lose_minority(last.path) if has_core else self._schedules.wait(last.path))
+
+    def _follow(self, parent: _Node, path: Path, wanted: list[RareState], *, keep: bool = True) -> _Node | None:
+        """Simulate a case, and return its state, or None if the tree must stop. `keep`: the parent is needed again."""
+        if self._is_over:
+            return None
+        judged, pause = trial.follow(self._simulator, path, wanted, keep=keep)
+        if pause is not None and pause.cause is not None:
+            path = parent.path.then(replace(path.steps[-1], length_s=round(pause.at_s - parent.path.end_s, 6)))
+            self._stops[pause.cause.state] += 1
+            self._reached[path.steps[-1].seed] = f"{pause.cause.state} on {pause.cause.node}"
+        self._count(path, judged, is_healed=False)
+        if pause is None:
+            return None
+        state, features = parent.state.after(pause)
+        is_new = not features <= self.explored.features
+        self.explored.features |= features
+        self.explored.attested_faults += sum(
+            isinstance(event, FaultEvent) and event.action == "inject" and event.attested for event in pause.events
+        )
+        if judged.kinds:
+            return None
+        if pause.cause is not None:
+            self.explored.rare.append((path, features))
+        return _Node(path, state, pause.cause, is_new)
+
+    def _heal(self, path: Path) -> None:
+        if not self._is_over:
+            self.explored.healed += 1
+            self._count(path, trial.heal(self._simulator, path), is_healed=True)
+
+    def _count(self, path: Path, judged: Judged, *, is_healed: bool) -> None:
+        if judged.kinds:
+            self.explored.finding = Finding(judged=judged, path=path, is_healed=is_healed, family=self._family(path))
+        self.explored.cases.append(path)
+        self.explored.inconclusive += judged.verdict == "inconclusive"
+
+    def _family(self, path: Path) -> list[Generation]:
+        return [
+            Generation(
+                at_s=branch.at_s,
+                faults=[f"{fault.fault} {describe(fault)}" for fault in step.faults],
+                reached=self._reached.get(step.seed, ""),
+                relatives=sum(
+                    case.steps[:i] == path.steps[:i] and case.steps[i : i + 1] not in ((), (step,))
+                    for case in self.explored.cases
+                ),
+            )
+            for i, (step, branch) in enumerate(zip(path.steps, path.scenario().branches, strict=True))
+        ]
