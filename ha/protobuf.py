@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import lru_cache
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple, TypeAlias, TypeVar, cast
 
 import msgspec
 
@@ -34,7 +34,11 @@ def read_fields(data: bytes, at: slice) -> Iterator[tuple[int, Wire]]:
     """Yield number and value of each field of the message at a position. Raises MalformedError."""
     position, end = at.start, at.stop
     while position < end:
-        tag, position = _read_varint(data, position, end)
+        tag = data[position]
+        if tag < 0x80:  # nearly always
+            position += 1
+        else:
+            tag, position = _read_varint(data, position, end)
         wire_type = tag & 7
         if wire_type == 0:
             value, position = _read_varint(data, position, end)
@@ -128,25 +132,14 @@ class Messages:
         self._types = {**_SCALARS, **{name: _enumeration(values) for name, values in enumerations.items()}}
         self._types |= {kind.__name__: self._message(kind) for kind in table}
         self._fields = {kind: dict(map(self._field, text.split(","))) if text else {} for kind, text in table.items()}
-        self._encoders = {
-            kind: [(field.name, field.tag, field.type.encode, field.is_list) for field in fields.values()]
-            for kind, fields in self._fields.items()
-        }
+        self._encoders = {kind: _compile_encoder(list(fields.values())) for kind, fields in self._fields.items()}
 
     def decode(self, kind: type[_T], data: bytes) -> _T:
         """Decode a message. Raises MalformedError."""
         return self._decode(kind, data, slice(0, len(data)), 0)
 
     def encode(self, message: msgspec.Struct) -> bytes:
-        parts: list[bytes] = []
-        for name, tag, encode, is_list in self._encoders[type(message)]:
-            if value := getattr(message, name):
-                if is_list:
-                    for item in value:
-                        parts += (tag, encode(item))
-                else:
-                    parts += (tag, encode(value))
-        return b"".join(parts)
+        return self._encoders[type(message)](message)
 
     def _decode(self, kind: type[_T], data: bytes, at: slice, depth: int) -> _T:
         if depth > _DEPTH_MAX:
@@ -154,34 +147,47 @@ class Messages:
         fields = self._fields[kind]
         values: dict[str, Any] = {}
         for number, wire in read_fields(data, at):
-            field = fields.get(number)
-            if field is None:
+            if number not in fields:
                 continue
-            decode = field.type.decode
-            if field.type.is_number == isinstance(wire, int):
-                value = decode(data, wire, depth)
-                if field.is_list:
-                    values.setdefault(field.name, []).append(value)
+            name, (is_number, decode, _), is_list, _ = fields[number]
+            if is_number == (type(wire) is int):
+                if is_list:
+                    values.setdefault(name, []).append(decode(data, wire, depth))
                 else:
-                    values[field.name] = value
-            elif field.is_list and isinstance(wire, slice):  # a list of numbers may be packed into one field
-                numbers = read_packed(data, wire)
-                values.setdefault(field.name, []).extend(decode(data, number, depth) for number in numbers)
+                    values[name] = decode(data, wire, depth)
+            elif is_list and isinstance(wire, slice):  # a list of numbers may be packed into one field
+                values.setdefault(name, []).extend(decode(data, number, depth) for number in read_packed(data, wire))
             else:
-                raise MalformedError(f"wrong wire type for field {field.name}")
+                raise MalformedError(f"wrong wire type for field {name}")
         return kind(**values)
 
     def _message(self, kind: type[msgspec.Struct]) -> _Type:
         def decode(data: bytes, at: slice, depth: int) -> msgspec.Struct:
             return self._decode(kind, data, at, depth + 1)
 
-        return _Type(is_number=False, decode=decode, encode=lambda message: _with_length(self.encode(message)))
+        def encode(message: msgspec.Struct) -> bytes:
+            data = self._encoders[kind](message)
+            return encode_varint(len(data)) + data
+
+        return _Type(is_number=False, decode=decode, encode=encode)
 
     def _field(self, text: str) -> tuple[int, _Field]:
         number, name, type_name = text.split()
         type_ = self._types[type_name.removesuffix("*")]
         tag = encode_varint(int(number) << 3 | (0 if type_.is_number else 2))
         return int(number), _Field(name, type_, type_name.endswith("*"), tag)
+
+
+def _compile_encoder(fields: Sequence[_Field]) -> Callable[[Any], bytes]:
+    """Return a function that encodes these fields of a struct. It is generated, because a loop is slower."""
+    lines = ["def encode(message):", " data = b''"]
+    for i, (name, _, is_list, tag) in enumerate(fields):
+        one = f"{tag!r} + encoders[{i}](value)"
+        encoded = f"b''.join([{one} for value in value])" if is_list else one
+        lines.append(f" if value := message.{name}: data += {encoded}")
+    scope: dict[str, Any] = {"encoders": [field.type.encode for field in fields]}
+    exec("\n".join([*lines, " return data"]), scope)  # noqa: S102  (only names from the table)
+    return cast(Callable[[Any], bytes], scope["encode"])
 
 
 def _with_length(data: bytes) -> bytes:

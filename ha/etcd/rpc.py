@@ -40,7 +40,7 @@ from ha.etcd.api import (
     WatchResult,
 )
 from ha.etcd.backup import encode_backup
-from ha.etcd.errors import INTERNAL, NO_LEADER, UNIMPLEMENTED, make_error
+from ha.etcd.errors import INTERNAL, NO_LEADER, UNIMPLEMENTED, EtcdError, make_error
 from ha.etcd.gateway import Gateway
 from ha.etcd.messages import MESSAGES
 from ha.etcd.responses import (
@@ -103,8 +103,8 @@ class Rpc:
     def __init__(self, service: EtcdService, gateway: Gateway) -> None:
         self._service, self._gateway = service, gateway
         methods = {
-            "KV/Range": self._unary(RangeRequest, self._operation(service.range)),
-            "KV/Put": self._unary(PutRequest, self._operation(service.put)),
+            "KV/Range": grpc.BatchMethod(self._range),
+            "KV/Put": grpc.BatchMethod(self._put),
             "KV/DeleteRange": self._unary(DeleteRangeRequest, self._operation(service.delete_range)),
             "KV/Txn": self._unary(TxnRequest, self._operation(service.txn)),
             "KV/Compact": self._unary(CompactionRequest, self._operation(service.compact)),
@@ -126,14 +126,58 @@ class Rpc:
 
     def _unary(self, kind: type[_RequestT], handle: Callable[[_RequestT], Awaitable[HeaderResponse]]) -> grpc.Method:
         async def method(call: grpc.Call) -> None:
-            request = await call.receive()
-            if request is None:
-                raise grpc.StatusError(INTERNAL, "grpc: request without a message")
-            if _requires_leader(call) and self._service.leaderless_s() > 0:
-                raise make_error(NO_LEADER.code, NO_LEADER.message)
-            await call.send(MESSAGES.encode(await handle(_decode(kind, request))), last=True)
+            request = self._request(kind, call, await call.receive())
+            call.respond(MESSAGES.encode(await handle(request)))
 
         return method
+
+    def _request(self, kind: type[_RequestT], call: grpc.Call, message: bytes | None) -> _RequestT:
+        if message is None:
+            raise grpc.StatusError(INTERNAL, "grpc: request without a message")
+        if _requires_leader(call) and self._service.leaderless_s() > 0:
+            raise make_error(NO_LEADER.code, NO_LEADER.message)
+        return _decode(kind, message)
+
+    def _requests(self, kind: type[_RequestT], calls: list[grpc.Call]) -> dict[grpc.Call, _RequestT]:
+        """Decode the requests of a batch. End the calls whose requests are rejected."""
+        requests = {}
+        for call in calls:
+            try:
+                requests[call] = self._request(kind, call, call.receive_nowait())
+            except grpc.StatusError as error:
+                call.end(error.code, error.message)
+        return requests
+
+    async def _range(self, calls: list[grpc.Call]) -> None:
+        """Serve a batch of reads. The linearizable ones share one barrier, and the others do not wait for it."""
+        requests = self._requests(RangeRequest, calls)
+        linearizable = {call: request for call, request in requests.items() if not request.serializable and request.key}
+        if len(linearizable) < len(calls):
+            self._read({call: request for call, request in requests.items() if call not in linearizable})
+            calls[0].flush()
+        if linearizable:
+            await self._service.barrier()
+            self._read(linearizable)
+
+    def _read(self, requests: Mapping[grpc.Call, RangeRequest]) -> None:
+        header = self._header(self._service.revision)
+        for call, request in requests.items():
+            try:
+                result = self._service.local_range(request)
+            except EtcdError as error:
+                call.end(error.code, error.message)
+            else:
+                call.respond(MESSAGES.encode(RangeResponse(header, result.kvs, result.more, result.count)))
+
+    async def _put(self, calls: list[grpc.Call]) -> None:
+        requests = self._requests(PutRequest, calls)
+        if len(requests) < len(calls):
+            calls[0].flush()
+        for call, result in zip(requests, await self._service.put_all(list(requests.values())), strict=True):
+            if isinstance(result, PutResult):
+                call.respond(MESSAGES.encode(PutResponse(self._header(result.revision), result.prev_kv)))
+            else:
+                call.end(result.code, result.message)
 
     def _operation(
         self, execute: Callable[[_RequestT], Awaitable[OpResult | Done]]

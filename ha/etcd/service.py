@@ -11,7 +11,7 @@ partition.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from math import inf
 from typing import Literal, TypeAlias, TypeVar, cast
 
@@ -132,6 +132,30 @@ class EtcdService:
             await self.barrier()
         return _expect(self.machine.store.range(request), RangeResult)
 
+    def local_range(self, request: RangeRequest) -> RangeResult:
+        """Read the state of this member. After a `barrier`, that is linearizable."""
+        _raise_if(transactions.check_key(request))
+        return _expect(self.machine.store.range(request), RangeResult)
+
+    async def put_all(self, requests: Sequence[PutRequest]) -> list[PutResult | GrpcStatus]:
+        """Execute independent puts concurrently. Return the result or the error of each."""
+        self._require_leader()
+        invalid = [transactions.check_put(request) for request in requests]
+        commands = [encode(request) for request, error in zip(requests, invalid, strict=True) if error is None]
+        self.proposals_pending += len(commands)
+        try:
+            results = iter(await self._replica.propose_all(commands))
+        finally:
+            self.proposals_pending -= len(commands)
+        return [error or self._put_result(next(results)) for error in invalid]
+
+    def _put_result(self, result: object) -> PutResult | GrpcStatus:
+        if isinstance(result, RaftError):
+            self.proposals_failed += 1
+            return _status_of(result)
+        assert isinstance(result, PutResult | GrpcStatus), f"unexpected result {result!r}"
+        return result
+
     async def put(self, request: PutRequest) -> PutResult:
         _raise_if(transactions.check_put(request))
         return _expect(await self._propose(request), PutResult)
@@ -203,7 +227,7 @@ class EtcdService:
             else:
                 await self._replica.read_barrier()
         except RaftError as error:
-            raise _to_etcd_error(error) from error
+            raise _error(_status_of(error)) from error
 
     async def _propose(self, request: Request) -> CommandResult:
         self._require_leader()
@@ -212,7 +236,7 @@ class EtcdService:
             return cast(CommandResult, await self._replica.propose(encode(request)))
         except RaftError as error:
             self.proposals_failed += 1
-            raise _to_etcd_error(error) from error
+            raise _error(_status_of(error)) from error
         finally:
             self.proposals_pending -= 1
 
@@ -313,13 +337,13 @@ def _expect(result: CommandResult, kind: type[_ResultT]) -> _ResultT:
     return result
 
 
-def _to_etcd_error(error: RaftError) -> EtcdError:
+def _status_of(error: RaftError) -> GrpcStatus:
     match error:
         case NoLeaderError():
-            return _error(NO_LEADER)
+            return NO_LEADER
         case TooLargeError():
-            return _error(TOO_LARGE)
+            return TOO_LARGE
         case OverloadedError():
-            return _error(TOO_MANY_REQUESTS)
+            return TOO_MANY_REQUESTS
         case _:
-            return _error(TIMEOUT)
+            return TIMEOUT

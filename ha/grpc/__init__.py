@@ -13,7 +13,7 @@ ten times the CPU time per request. gRPC's own library for Python runs its own t
 
 from __future__ import annotations
 
-from ha.grpc.server import Call, Method, server
+from ha.grpc.server import BatchMethod, Call, Method, server
 from ha.grpc.status import StatusError
 
-__all__ = ["Call", "Method", "StatusError", "server"]
+__all__ = ["BatchMethod", "Call", "Method", "StatusError", "server"]

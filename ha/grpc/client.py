@@ -73,8 +73,9 @@ class _Response:
     async def _next_frame(self) -> tuple[int, int, bytes]:
         """Return the type, the flags and the payload of a frame."""
         header = await self._take(frames.HEADER.size)
-        high, low, kind, flags, _ = frames.HEADER.unpack(header)
-        return kind, flags, await self._take((high << 16) + low)
+        length_and_kind, flags, _ = frames.HEADER.unpack(header)
+        length, kind = divmod(length_and_kind, 256)
+        return kind, flags, await self._take(length)
 
     async def _take(self, length: int) -> bytes:
         while len(self._received) < length:

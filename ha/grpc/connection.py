@@ -4,8 +4,8 @@
 GOAWAY frame, and further input is ignored.
 
 **Sending.** Data waits on its stream until `take_output` asks for it. The driver does so when the transport has
-accepted the previous output. So neither the flow-control windows of a client nor a stalled transport can make the
-output grow, and streams with much to send take turns.
+accepted the previous output. Only small, whole responses skip this wait, up to a limit. So neither the flow-control
+windows of a client nor a stalled transport can make the output grow, and streams with much to send take turns.
 
 **Receiving.** A client may send 64 KiB on each stream ahead of `open_window`. The window of the whole connection is
 always open: one stream that is not read must not stall the others.
@@ -26,7 +26,7 @@ import msgspec
 
 from ha.grpc import frames
 from ha.grpc.frames import ErrorCode
-from ha.grpc.hpack import HeaderDecoder, HpackError
+from ha.grpc.hpack import Header, HeaderDecoder, HpackError
 
 MAX_STREAMS = 1000
 WINDOW_BYTES = 0xFFFF
@@ -39,7 +39,11 @@ _FRAME_BYTES = 16 << 10
 _HEADER_LIST_BYTES = 64 << 10
 _CONTROL_BYTES = 1 << 20
 """Control frames that may wait for the transport. A client that does not read them is attacking."""
+_DIRECT_BYTES = _CONTROL_BYTES // 2
+"""Whole responses that may wait for the transport. Further ones wait on their streams."""
 _WINDOW_MAX = (1 << 31) - 1
+_HEADER_BYTES, _pack, _unpack = frames.HEADER.size, frames.HEADER.pack, frames.HEADER.unpack_from
+_NOTHING = memoryview(b"")
 
 
 class RequestReceived(msgspec.Struct, frozen=True):
@@ -87,7 +91,7 @@ class _Stream:
     def __init__(self, window: int) -> None:
         self.window = window
         """How much the client accepts. Negative after it has reduced its initial window."""
-        self.pending = memoryview(b"")
+        self.pending = _NOTHING
         self.trailers: bytes | None = None
         self.received_bytes = 0
         """How much of our window is used."""
@@ -101,6 +105,8 @@ class Connection:
         self._input = b""
         self._events: list[Event] = []
         self._decoder = HeaderDecoder(list_bytes=_HEADER_LIST_BYTES)
+        self._last_headers: tuple[list[Header], Mapping[str, str]] = [], {}
+        """The decoder returns the same list for a repeated block."""
         self._streams: dict[int, _Stream] = {}
         self._last_stream = 0
         self._incomplete: tuple[int, int, bytes] | None = None
@@ -129,6 +135,30 @@ class Connection:
             stream.pending = memoryview(data)
             if stream.window > 0:
                 self._sendable[stream_id] = stream
+
+    def respond(self, stream_id: int, headers: bytes, data: bytes, trailers: bytes) -> None:
+        """Send a whole response. A small one goes directly to the output, if the windows allow it."""
+        stream = self._streams.get(stream_id)
+        if stream is None:
+            return
+        length = len(data)
+        fits = length <= stream.window and length <= self._window and length <= _FRAME_BYTES
+        if not (fits and stream.ended and self._output_bytes < _DIRECT_BYTES):
+            self.send_headers(stream_id, headers)
+            self.send_data(stream_id, data)
+            self.end(stream_id, trailers)
+            return
+        self._output += (
+            _pack(len(headers) << 8 | frames.HEADERS, frames.END_HEADERS, stream_id),
+            headers,
+            _pack(length << 8 | frames.DATA, 0, stream_id),
+            data,
+            _pack(len(trailers) << 8 | frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, stream_id),
+            trailers,
+        )
+        self._output_bytes += 3 * _HEADER_BYTES + len(headers) + length + len(trailers)
+        self._window -= length
+        del self._streams[stream_id]
 
     def is_sending(self, stream_id: int) -> bool:
         """Report whether data waits on a stream."""
@@ -194,7 +224,7 @@ class Connection:
     def _write(self, kind: int, flags: int, stream_id: int, payload: bytes | memoryview) -> None:
         length = len(payload)
         self._output += (frames.encode_header(length, kind, flags, stream_id), payload)
-        self._output_bytes += length + frames.HEADER.size
+        self._output_bytes += length + _HEADER_BYTES
 
     # Receiving
 
@@ -220,39 +250,35 @@ class Connection:
         self._events.append(ConnectionFailed(message))
 
     def _receive(self, data: bytes) -> None:
-        at = 0
-        while len(data) - at >= frames.HEADER.size:
-            high, low, kind, flags, stream_id = frames.HEADER.unpack_from(data, at)
-            start = at + frames.HEADER.size
-            end = start + (high << 16 | low)
-            if end - start > _FRAME_BYTES:
+        at, size = 0, len(data)
+        while (start := at + _HEADER_BYTES) <= size:
+            length_and_kind, flags, stream_id = _unpack(data, at)
+            length, kind, stream_id = length_and_kind >> 8, length_and_kind & 0xFF, stream_id & _WINDOW_MAX
+            if length > _FRAME_BYTES:
                 raise _ConnectionError(ErrorCode.FRAME_SIZE_ERROR, f"frame exceeds {_FRAME_BYTES} bytes")
-            if end > len(data):
+            if start + length > size:
                 break
-            self._receive_frame(kind, flags, stream_id & _WINDOW_MAX, data[start:end])
-            at = end
+            at = start + length
+            if (self._incomplete is not None) != (kind == frames.CONTINUATION):
+                raise _ConnectionError(ErrorCode.PROTOCOL_ERROR, "incomplete header block")
+            if kind not in self._FRAMES:
+                continue
+            handle, size_bytes, is_for_stream = self._FRAMES[kind]
+            if size_bytes is not None and size_bytes != length:
+                raise _ConnectionError(ErrorCode.FRAME_SIZE_ERROR, f"frame of type {kind} with {length} bytes")
+            if is_for_stream is (stream_id == 0):
+                raise _ConnectionError(ErrorCode.PROTOCOL_ERROR, f"frame of type {kind} on stream {stream_id}")
+            handle(self, flags, stream_id, data[start:at])
+            if self._output_bytes > _CONTROL_BYTES:
+                raise _ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, "responses are not read")
         self._input = data[at:]
-
-    def _receive_frame(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
-        if (self._incomplete is not None) != (kind == frames.CONTINUATION):
-            raise _ConnectionError(ErrorCode.PROTOCOL_ERROR, "incomplete header block")
-        if kind not in self._FRAMES:
-            return
-        handle, size_bytes, is_for_stream = self._FRAMES[kind]
-        if size_bytes not in (None, len(payload)):
-            raise _ConnectionError(ErrorCode.FRAME_SIZE_ERROR, f"frame of type {kind} with {len(payload)} bytes")
-        if is_for_stream not in (None, stream_id > 0):
-            raise _ConnectionError(ErrorCode.PROTOCOL_ERROR, f"frame of type {kind} on stream {stream_id}")
-        handle(self, flags, stream_id, payload)
-        if self._output_bytes > _CONTROL_BYTES:
-            raise _ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, "responses are not read")
 
     def _on_data(self, flags: int, stream_id: int, payload: bytes) -> None:
         self._received_bytes += len(payload)
         if self._received_bytes > WINDOW_BYTES // 2:
             self._write(frames.WINDOW_UPDATE, 0, 0, self._received_bytes.to_bytes(4))
             self._received_bytes = 0
-        stream = self._find(stream_id)
+        stream = self._streams.get(stream_id) or self._find(stream_id)
         if stream is None:
             return
         stream.received_bytes += len(payload)
@@ -262,10 +288,11 @@ class Connection:
             self._reset(stream_id, ErrorCode.FLOW_CONTROL_ERROR)
         else:
             stream.ended = flags & frames.END_STREAM > 0
-            self._events.append(DataReceived(stream_id, _strip_padding(flags, payload), stream.ended))
+            data = _strip_padding(payload) if flags & frames.PADDED else payload
+            self._events.append(DataReceived(stream_id, data, stream.ended))
 
     def _on_headers(self, flags: int, stream_id: int, payload: bytes) -> None:
-        block = _strip_padding(flags, payload)
+        block = _strip_padding(payload) if flags & frames.PADDED else payload
         if flags & frames.HAS_PRIORITY:
             block = block[5:]
         if flags & frames.END_HEADERS:
@@ -294,7 +321,9 @@ class Connection:
             if stream_id % 2 == 0:
                 raise _ConnectionError(ErrorCode.PROTOCOL_ERROR, "even stream of a client")
             self._last_stream = stream_id
-            named = dict(headers)
+            if headers is not self._last_headers[0]:
+                self._last_headers = headers, dict(headers)
+            named = self._last_headers[1]
             if ":path" not in named:
                 self._reset(stream_id, ErrorCode.PROTOCOL_ERROR)
             elif len(self._streams) >= MAX_STREAMS:
@@ -388,9 +417,7 @@ def _check_increment(window: int, increment: int) -> ErrorCode | None:
     return ErrorCode.FLOW_CONTROL_ERROR if window + increment > _WINDOW_MAX else None
 
 
-def _strip_padding(flags: int, payload: bytes) -> bytes:
-    if not flags & frames.PADDED:
-        return payload
+def _strip_padding(payload: bytes) -> bytes:
     if not payload or payload[0] >= len(payload):
         raise _ConnectionError(ErrorCode.PROTOCOL_ERROR, "invalid padding")
     return payload[1 : len(payload) - payload[0]]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from enum import IntEnum
 from struct import Struct
 
-HEADER = Struct(">BHBBL")
-"""Length of the payload (24 bits), type, flags, stream."""
+HEADER = Struct(">LBL")
+"""Length of the payload (24 bits) with the type (8 bits), flags, stream."""
 
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)
 ACK = END_STREAM = 0x1
@@ -28,7 +28,7 @@ class ErrorCode(IntEnum):
 
 def encode_header(length: int, kind: int, flags: int, stream_id: int) -> bytes:
     """Encode the header of a frame, which its payload follows."""
-    return HEADER.pack(length >> 16, length & 0xFFFF, kind, flags, stream_id)
+    return HEADER.pack(length << 8 | kind, flags, stream_id)
 
 
 def encode_settings(settings: dict[int, int]) -> bytes:

@@ -9,6 +9,9 @@ A method is a function of its `Call`. It is cancelled when the client resets the
 ``grpc-timeout`` is over, and when the connection ends. A `StatusError` ends the call with this status. Any other
 exception in a method is logged, and ends only its call, too.
 
+*Batches.* A task for each call costs more than a read of the store. So a `BatchMethod` serves all unary calls that
+arrive together in one task. It is cancelled only when all of these calls are reset or past their deadlines.
+
 *Memory.* A message may have at most `message_bytes`. All messages of a connection that wait for their methods may have
 at most `_BUFFERED_BYTES`. A call that exceeds this limit fails. `Call.send` waits until the client has accepted the
 previous message.
@@ -20,16 +23,20 @@ import traceback
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from math import inf
-from typing import TypeAlias
+from operator import attrgetter
+from struct import Struct
+from typing import NamedTuple, TypeAlias
 
 import trio
 
-from ha.grpc.connection import Connection, ConnectionFailed, DataReceived, Event, RequestReceived, StreamReset
+from ha.grpc.connection import Connection, ConnectionFailed, DataReceived, RequestReceived, StreamReset
 from ha.grpc.hpack import encode_headers
 from ha.grpc.status import (
+    CANCELLED,
     DEADLINE_EXCEEDED,
     INTERNAL,
     OK,
+    OK_TRAILERS,
     RESOURCE_EXHAUSTED,
     RESPONSE_HEADERS,
     UNIMPLEMENTED,
@@ -48,23 +55,31 @@ _SEND_TIMEOUT_S = 15.0
 """A client that does not accept a write for this time is disconnected."""
 _LINGER_S = 1.0
 """How long a client that violated the protocol may read the reason before the connection is closed."""
-_PREFIX_BYTES = 5
+_PREFIX = Struct(">BL")
 """Every message follows a flag (compressed) and its length."""
+_PREFIX_BYTES = _PREFIX.size
+_deadline = attrgetter("deadline")
 _NOT_GRPC = encode_headers([(":status", "415")])
 
 
 class Call:
     """One call: the messages that the client sends, and those that it receives."""
 
-    def __init__(self, connection: _Connection, stream_id: int, metadata: Mapping[str, str], timeout_s: float) -> None:
+    __slots__ = (
+        "_buffer", "_connection", "_ended", "_error", "_has_headers", "_messages", "_received", "_stream_id",
+        "deadline", "job", "metadata",
+    )  # fmt: skip
+
+    def __init__(self, connection: _Connection, stream_id: int, metadata: Mapping[str, str], deadline: float) -> None:
         self.metadata = metadata
         """The headers of the request."""
-        self.scope = trio.CancelScope(deadline=trio.current_time() + timeout_s)
+        self.deadline = deadline
+        self.job: _Job | None = None
+        """None while the call of a `BatchMethod` waits for its request."""
         self._connection = connection
-        self._core = connection.core
         self._stream_id = stream_id
         self._buffer = bytearray()
-        self._messages: deque[bytes] = deque()
+        self._messages: list[bytes] = []
         self._error: StatusError | None = None
         self._ended = self._has_headers = False
         self._received: trio.lowlevel.ParkingLot | None = None
@@ -72,34 +87,54 @@ class Call:
 
     async def receive(self) -> bytes | None:
         """Return the client's next message, or None if it sends no more. Raises StatusError."""
-        while not self._messages:
-            if self._error is not None:
-                raise self._error
-            if self._ended:
-                return None
+        while not (self._messages or self._error or self._ended):
             if self._received is None:
                 self._received = trio.lowlevel.ParkingLot()
             await self._received.park()
-        message = self._messages.popleft()
+        return self.receive_nowait()
+
+    def receive_nowait(self) -> bytes | None:
+        """Return the next message that has arrived, or None. Raises StatusError."""
+        if not self._messages:
+            if self._error is not None:
+                raise self._error
+            return None
+        message = self._messages.pop(0)
         self._connection.buffered_bytes -= len(message)
-        if not self._messages and not self._ended:
-            self._core.open_window(self._stream_id)
+        if not self._ended and not self._messages:
+            self._connection.core.open_window(self._stream_id)
             self._connection.flush()
         return message
 
-    async def send(self, message: bytes, *, last: bool = False) -> None:
-        """Send a message, after the client has accepted the previous one. `last`: send it together with the status."""
-        while self._core.is_sending(self._stream_id):
+    async def send(self, message: bytes) -> None:
+        """Send a message, after the client has accepted the previous one."""
+        core = self._connection.core
+        while core.is_sending(self._stream_id):
             await self._connection.written.park()
         if not self._has_headers:
             self._has_headers = True
-            self._core.send_headers(self._stream_id, RESPONSE_HEADERS)
-        self._core.send_data(self._stream_id, b"\0" + len(message).to_bytes(4) + message)
-        if not last:
-            self._connection.flush()
+            core.send_headers(self._stream_id, RESPONSE_HEADERS)
+        core.send_data(self._stream_id, _PREFIX.pack(0, len(message)) + message)
+        self._connection.flush()
 
-    def feed(self, data: bytes, *, ended: bool) -> None:
-        """Add data from the client."""
+    def flush(self) -> None:
+        """Send the responses so far. Otherwise they wait until the method returns."""
+        self._connection.flush()
+
+    def respond(self, message: bytes) -> None:
+        """End a unary call with its response."""
+        if self._close():
+            data = _PREFIX.pack(0, len(message)) + message
+            self._connection.core.respond(self._stream_id, RESPONSE_HEADERS, data, OK_TRAILERS)
+
+    def end(self, code: int, message: str) -> None:
+        """End the call after the messages that were sent. Does nothing if it has ended."""
+        if self._close():
+            trailers = encode_trailers(code, message)
+            self._connection.core.end(self._stream_id, trailers if self._has_headers else RESPONSE_HEADERS + trailers)
+
+    def feed(self, data: bytes, ended: bool) -> bool:  # noqa: FBT001  (keywords cost time)
+        """Add data from the client. Return whether `receive` can return at once."""
         self._ended = ended
         if self._error is None:
             self._buffer += data
@@ -109,36 +144,41 @@ class Call:
             except StatusError as error:
                 self._error = error
                 self._discard()
-        if not self._messages and self._error is None:
-            self._core.open_window(self._stream_id)  # for the rest of an incomplete message
-        if self._received:
+        if self._received is not None:
             self._received.unpark_all()
+        if self._messages or self._error:
+            return True
+        self._connection.core.open_window(self._stream_id)  # for the rest of an incomplete message
+        return ended
 
-    def end(self, code: int, message: str) -> None:
-        """End the call after the messages that were sent."""
-        trailers = encode_trailers(code, message)
-        self._core.end(self._stream_id, trailers if self._has_headers else RESPONSE_HEADERS + trailers)
+    def _close(self) -> bool:
+        """Forget the call. Return False if it had ended before."""
+        if self._connection.calls.pop(self._stream_id, None) is None:
+            return False
         if self._buffer or self._messages:
             self._discard()
+        if self.job is not None:
+            self.job.open_calls -= 1
+        return True
 
     def _split(self) -> None:
         """Take complete messages out of the buffer."""
-        buffer, limit = self._buffer, self._connection.message_bytes
+        buffer, connection = self._buffer, self._connection
         while len(buffer) >= _PREFIX_BYTES:
-            length = int.from_bytes(buffer[1:_PREFIX_BYTES])
-            if buffer[0]:
+            is_compressed, length = _PREFIX.unpack_from(buffer)
+            if is_compressed:
                 raise StatusError(UNIMPLEMENTED, "grpc: compressed messages are not supported")
-            if length > limit:
+            if length > (limit := connection.message_bytes):
                 raise StatusError(RESOURCE_EXHAUSTED, f"grpc: received message larger than max ({length} vs. {limit})")
             end = _PREFIX_BYTES + length
             if len(buffer) < end:
                 break
             self._messages.append(bytes(buffer[_PREFIX_BYTES:end]))
             del buffer[:end]
-            self._connection.buffered_bytes -= _PREFIX_BYTES
+            connection.buffered_bytes -= _PREFIX_BYTES
         if self._ended and buffer:
             raise StatusError(INTERNAL, "grpc: incomplete message")
-        if self._connection.buffered_bytes > _BUFFERED_BYTES:
+        if connection.buffered_bytes > _BUFFERED_BYTES:
             raise StatusError(RESOURCE_EXHAUSTED, "grpc: too many large requests on one connection")
 
     def _discard(self) -> None:
@@ -147,7 +187,30 @@ class Call:
         self._messages.clear()
 
 
-Method: TypeAlias = Callable[[Call], Awaitable[None]]
+class BatchMethod(NamedTuple):
+    """A unary method. `serve` gets calls whose requests have arrived, and ends each with `respond` or `end`."""
+
+    serve: Callable[[list[Call]], Awaitable[None]]
+
+
+Method: TypeAlias = Callable[[Call], Awaitable[None]] | BatchMethod
+
+
+class _Job:
+    """What a worker serves at a time: one call, or a batch."""
+
+    __slots__ = ("calls", "method", "open_calls", "scope")
+
+    def __init__(self, method: Method) -> None:
+        self.method = method
+        self.calls: list[Call] = []
+        self.open_calls = 0
+        self.scope = trio.CancelScope()
+
+    def add(self, call: Call) -> None:
+        call.job = self
+        self.calls.append(call)
+        self.open_calls += 1
 
 
 def server(methods: Mapping[str, Method], *, message_bytes: int, log: Log) -> Takeover:
@@ -178,14 +241,14 @@ class _Connection:
         self.core = Connection()
         self.message_bytes = message_bytes
         self.buffered_bytes = 0
+        self.calls: dict[int, Call] = {}
         self.written = trio.lowlevel.ParkingLot()
         """Calls wait here until the client has accepted their messages."""
         self._stream = stream
         self._methods = methods
         self._log = log
-        self._calls: dict[int, Call] = {}
-        self._unserved: deque[tuple[int, Call, Method]] = deque()
-        """Calls whose workers have not run yet."""
+        self._unserved: deque[_Job] = deque()
+        """Jobs whose workers have not run yet."""
         self._idle_workers = trio.lowlevel.ParkingLot()
         self._is_writing = False
         self._nursery: trio.Nursery
@@ -228,65 +291,85 @@ class _Connection:
         self._is_writing = False
 
     def _receive(self, data: bytes | bytearray) -> None:
+        batches: dict[str, _Job] = {}
         for event in self.core.receive(data):
-            self._handle(event)
-        self.flush()
-
-    def _handle(self, event: Event) -> None:
-        match event:
-            case RequestReceived():
+            if type(event) is DataReceived:
+                self._feed(event.stream_id, event.data, event.ended, batches)
+            elif type(event) is RequestReceived:
                 self._begin(event.stream_id, event.headers)
                 if event.ended:
-                    self._feed(event.stream_id, b"", ended=True)
-            case DataReceived():
-                self._feed(event.stream_id, event.data, ended=event.ended)
-            case StreamReset():
-                if event.stream_id in self._calls:
-                    self._calls[event.stream_id].scope.cancel()
-            case ConnectionFailed():
+                    self._feed(event.stream_id, b"", True, batches)
+            elif type(event) is StreamReset:
+                self._cancel(event.stream_id)
+            elif type(event) is ConnectionFailed:
                 self._log("client violated HTTP/2", reason=event.reason)
-                for call in self._calls.values():
-                    call.scope.cancel()
-
-    def _feed(self, stream_id: int, data: bytes, *, ended: bool) -> None:
-        if stream_id in self._calls:
-            self._calls[stream_id].feed(data, ended=ended)
+                for stream_id in list(self.calls):
+                    self._cancel(stream_id)
+        self.flush()
 
     def _begin(self, stream_id: int, headers: Mapping[str, str]) -> None:
-        """Pass a new call to a worker."""
+        """Add a call. Start its method, unless that is a `BatchMethod`."""
         if headers.get(":method") != "POST" or not headers.get("content-type", "").startswith("application/grpc"):
             self.core.end(stream_id, _NOT_GRPC)
             return
-        try:
-            timeout_s = parse_timeout(headers.get("grpc-timeout"))
-        except StatusError as error:
-            self.core.end(stream_id, RESPONSE_HEADERS + encode_trailers(error.code, error.message))
-            return
-        call = self._calls[stream_id] = Call(self, stream_id, headers, timeout_s)
-        self._unserved.append((stream_id, call, self._methods.get(headers[":path"], _reject)))
+        call = self.calls[stream_id] = Call(self, stream_id, headers, inf)
+        if "grpc-timeout" in headers:
+            try:
+                call.deadline = trio.current_time() + parse_timeout(headers["grpc-timeout"])
+            except StatusError as error:
+                call.end(error.code, error.message)
+                return
+        method = self._methods.get(headers[":path"], _reject)
+        if type(method) is not BatchMethod:
+            self._start(method).add(call)
+
+    def _feed(self, stream_id: int, data: bytes, ended: bool, batches: dict[str, _Job]) -> None:  # noqa: FBT001
+        """Pass data to a call. If that completes the request of a `BatchMethod`, add the call to its batch."""
+        call = self.calls.get(stream_id)
+        if call is not None and call.feed(data, ended) and call.job is None:
+            path = call.metadata[":path"]
+            if path not in batches or batches[path].scope.cancel_called:
+                batches[path] = self._start(self._methods[path])
+            batches[path].add(call)
+
+    def _cancel(self, stream_id: int) -> None:
+        if (call := self.calls.get(stream_id)) is not None:
+            call.end(CANCELLED, "")
+            if call.job is not None and not call.job.open_calls:
+                call.job.scope.cancel()
+
+    def _start(self, method: Method) -> _Job:
+        job = _Job(method)
+        self._unserved.append(job)
         if not self._idle_workers.unpark():
             self._nursery.start_soon(self._work)
+        return job
 
     async def _work(self) -> None:
         while True:
-            await self._serve(*self._unserved.popleft())
+            await self._serve(self._unserved.popleft())
             await self._idle_workers.park()
 
-    async def _serve(self, stream_id: int, call: Call, method: Method) -> None:
+    async def _serve(self, job: _Job) -> None:
         code, message = DEADLINE_EXCEEDED, "context deadline exceeded"
-        with call.scope:
+        method, calls = job.method, job.calls
+        if (deadline := max(map(_deadline, calls))) != inf:
+            job.scope.deadline = deadline
+        with job.scope:
             try:
-                await method(call)
+                await (method.serve(calls) if isinstance(method, BatchMethod) else method(calls[0]))
                 code, message = OK, ""
-            except Exception as error:  # noqa: BLE001  (one call must not end the others)
+            except Exception as error:  # noqa: BLE001  (one job must not end the others)
                 status = _status_of(error)
                 code, message = status.code, status.message
                 if status.code == UNKNOWN:
-                    self._log("call failed", method=call.metadata[":path"], traceback=traceback.format_exc())
-        del self._calls[stream_id]
-        call.end(code, message)
-        if self._calls or self._is_writing:
-            self.flush()  # the responses of several calls share one write
+                    self._log("call failed", method=calls[0].metadata[":path"], traceback=traceback.format_exc())
+        if job.open_calls:
+            for call in calls:
+                call.end(code, message)
+        calls.clear()  # they refer to the job
+        if self.calls or self._is_writing:
+            self.flush()  # the responses of several jobs share one write
         else:
             self._is_writing = True
             await self._write()

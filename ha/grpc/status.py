@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from math import inf
 from urllib.parse import quote
 
 from ha.grpc.hpack import encode_headers
 
 OK = 0
+CANCELLED = 1
 UNKNOWN = 2
 DEADLINE_EXCEEDED = 4
 RESOURCE_EXHAUSTED = 8
@@ -15,7 +15,7 @@ UNIMPLEMENTED = 12
 INTERNAL = 13
 
 RESPONSE_HEADERS = encode_headers([(":status", "200"), ("content-type", "application/grpc")])
-_OK_TRAILERS = encode_headers([("grpc-status", "0"), ("grpc-message", "")])
+OK_TRAILERS = encode_headers([("grpc-status", "0"), ("grpc-message", "")])
 _UNQUOTED = "".join(map(chr, range(0x20, 0x7F))).replace("%", "")
 _UNITS_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 
@@ -32,14 +32,12 @@ class StatusError(Exception):
 def encode_trailers(code: int, message: str) -> bytes:
     """Encode the trailers that end a call. The message is percent-encoded."""
     if code == OK:
-        return _OK_TRAILERS
+        return OK_TRAILERS
     return encode_headers([("grpc-status", str(code)), ("grpc-message", quote(message, safe=_UNQUOTED))])
 
 
-def parse_timeout(text: str | None) -> float:
-    """Return the seconds in a grpc-timeout header, such as ``"100m"``; `inf` without one. Raises StatusError."""
-    if text is None:
-        return inf
+def parse_timeout(text: str) -> float:
+    """Return the seconds in a grpc-timeout header, such as ``"100m"``. Raises StatusError."""
     digits, unit = text[:-1], text[-1:]
     if unit not in _UNITS_S or not digits.isdecimal() or len(digits) > 8:
         raise StatusError(INTERNAL, f"malformed grpc-timeout: {text!r}")

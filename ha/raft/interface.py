@@ -6,14 +6,14 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Literal, Protocol, TypeAlias
 
 import msgspec
 import trio
 
 from ha.metrics import Histogram, exponential_buckets
-from ha.raft.errors import NoLeaderError
+from ha.raft.errors import NoLeaderError, RaftError
 from ha.world import Host
 
 MAX_COMMAND_BYTES = 3 << 19
@@ -107,6 +107,21 @@ class Engine(ABC):
         Raises NoLeaderError, TooLargeError or OverloadedError (definite: the command is never applied), or
         OutcomeUnknownError or RequestTimeoutError. If the caller is cancelled, the outcome is unknown.
         """
+
+    async def propose_all(self, commands: Sequence[bytes]) -> list[object]:
+        """Propose independent commands concurrently. Return the result or the RaftError of each."""
+        results: list[object] = [None] * len(commands)
+
+        async def propose(i: int) -> None:
+            try:
+                results[i] = await self.propose(commands[i])
+            except RaftError as error:
+                results[i] = error
+
+        async with trio.open_nursery() as nursery:
+            for i in range(len(commands)):
+                nursery.start_soon(propose, i)
+        return results
 
     @abstractmethod
     async def read_barrier(self) -> None:

@@ -27,13 +27,14 @@ result is useful.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from math import inf
 
 import trio
 
 from ha.raft.core import RaftCore, Timing
-from ha.raft.errors import NoLeaderError, OverloadedError, TooLargeError
+from ha.raft.errors import NoLeaderError, OverloadedError, RaftError, TooLargeError
 from ha.raft.interface import MAX_COMMAND_BYTES, Engine, StateMachine, Status
 from ha.raft.journal import Journal
 from ha.raft.messages import Forward, Message, ReadRequest, ReadResponse, SnapshotChunk
@@ -113,6 +114,25 @@ class Replica(Engine):
             return await self._timeouts.wait(call)
         finally:
             self._proposals.remove(sequence)
+
+    async def propose_all(self, commands: Sequence[bytes]) -> list[object]:
+        """See `Engine`. Needs no task for each command, unless some may be rejected."""
+        has_room = len(self._proposals) + len(commands) <= MAX_PENDING
+        if not self.knows_leader or not has_room or max(map(len, commands), default=0) > MAX_COMMAND_BYTES:
+            return await super().propose_all(commands)
+        deadline = self._timeouts.deadline()
+        calls = [Pending(deadline, command) for command in commands]
+        sequences = [self._proposals.add(call) for call in calls]
+        self._alarm.ring()
+        try:
+            for call in calls:
+                if not call.is_done:
+                    with suppress(RaftError):  # it stays in `call.error`
+                        await self._timeouts.wait(call)
+        finally:
+            for sequence in sequences:
+                self._proposals.remove(sequence)
+        return [call.error or call.result for call in calls]
 
     async def read_barrier(self) -> None:
         """See `Engine`. Afterwards, this member's state includes every write that was acknowledged before the call."""

@@ -133,6 +133,18 @@ class GrpcClient:
         await self.flush()
         return call
 
+    async def batch(self, path: str, *requests: bytes | tuple[bytes, Mapping[str, str]]) -> list[ClientCall]:
+        """Send small unary requests in one write. A tuple adds metadata."""
+        calls = []
+        for request in requests:
+            message, metadata = request if isinstance(request, tuple) else (request, {})
+            stream_id = self.h2.get_next_available_stream_id()
+            calls.append(self._calls.setdefault(stream_id, ClientCall(self, stream_id)))
+            self.h2.send_headers(stream_id, list({**HEADERS, ":path": path, **metadata}.items()))
+            self.h2.send_data(stream_id, b"\0" + len(message).to_bytes(4) + message, end_stream=True)
+        await self.flush()
+        return calls
+
     async def flush(self) -> None:
         async with self._sending:
             while data := self.h2.data_to_send(10_000):

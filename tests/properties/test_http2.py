@@ -147,10 +147,10 @@ class Transfer:
         self.client.send_headers(stream_id, list(HEADERS.items()), end_stream=True)
         self.exchange()
         body = bytes([stream_id % 251]) * size
-        self.server.send_headers(stream_id, RESPONSE_HEADERS)
         if body:
-            self.server.send_data(stream_id, body)
-        self.server.end(stream_id, encode_trailers(0, ""))
+            self.server.respond(stream_id, RESPONSE_HEADERS, body, encode_trailers(0, ""))
+        else:
+            self.server.end(stream_id, RESPONSE_HEADERS + encode_trailers(0, ""))
         self.expected[stream_id] = body
 
     def exchange(self) -> bool:

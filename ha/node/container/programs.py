@@ -210,7 +210,7 @@ async def _serve_http(
 
 async def _report_serving(call: grpc.Call) -> None:
     await call.receive()
-    await call.send(b"\x08\x01", last=True)  # status: SERVING
+    call.respond(b"\x08\x01")  # status: SERVING
 
 
 def _answer_liveness(until_s: float, _context: Context, _request: http.Request) -> http.Response:

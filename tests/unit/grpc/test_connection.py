@@ -41,8 +41,9 @@ def setting(key: int, value: int) -> bytes:
 def split(output: bytes) -> Iterator[tuple[int, int, int, bytes]]:
     """Yield type, flags, stream and payload of each frame."""
     while output:
-        high, low, kind, flags, stream_id = frames.HEADER.unpack_from(output)
-        end = frames.HEADER.size + (high << 16 | low)
+        length_and_kind, flags, stream_id = frames.HEADER.unpack_from(output)
+        length, kind = divmod(length_and_kind, 256)
+        end = frames.HEADER.size + length
         yield kind, flags, stream_id, output[frames.HEADER.size : end]
         output = output[end:]
 

@@ -85,6 +85,25 @@ async def test_call_ends_with_the_status_that_its_method_raises(autojump_clock: 
             await call.receive()
 
 
+@pytest.mark.parametrize("window_bytes", [7, 65_535])
+async def test_calls_that_arrive_together_form_a_batch(window_bytes: int, autojump_clock: MockClock) -> None:
+    sizes = []
+
+    async def repeat(calls: list[grpc.Call]) -> None:
+        sizes.append(len(calls))
+        for call in calls[:3]:
+            call.respond(call.receive_nowait() * 100)
+        raise StatusError(5, "the rest")
+
+    async with connected({"/repeat": grpc.BatchMethod(repeat)}, window_bytes=window_bytes) as client:
+        *calls, last = await client.batch("/repeat", b"a", b"", b"c" * 200, b"d")
+        assert [await call.receive() for call in calls] == [b"a" * 100, b"", b"c" * 20_000]
+        with pytest.raises(StatusError, match="the rest"):
+            await last.receive()
+        assert await client.request("/repeat", b"e") == b"e" * 100  # its headers and its data arrive separately
+        assert sizes == [4, 1]
+
+
 async def test_unknown_method_is_unimplemented(autojump_clock: MockClock) -> None:
     async with connected({}) as client:
         assert await status_of(client, "/a.B/C") == (12, "unknown method /a.B/C")
@@ -159,6 +178,30 @@ async def test_method_is_cancelled_when_the_client_cancels(
         await call.cancel()
         assert await client.request("/echo", b"other calls continue") == b"other calls continue"
         assert len(cancelled) == 1
+
+
+async def test_batch_is_cancelled_only_with_its_last_call(
+    block: grpc.Method, cancelled: list[float], autojump_clock: MockClock
+) -> None:
+    async with connected({"/block": grpc.BatchMethod(block)}) as client:
+        first, second = await client.batch("/block", b"a", b"b")
+        await first.cancel()
+        await trio.sleep(1)
+        assert not cancelled
+        await second.cancel()
+        await trio.sleep(1)
+        assert len(cancelled) == 1
+
+
+async def test_batch_is_cancelled_at_its_latest_deadline(
+    block: grpc.Method, cancelled: list[float], autojump_clock: MockClock
+) -> None:
+    async with connected({"/block": grpc.BatchMethod(block)}) as client:
+        started_s = trio.current_time()
+        for call in await client.batch("/block", (b"a", {"grpc-timeout": "2S"}), (b"b", {"grpc-timeout": "1S"})):
+            with pytest.raises(StatusError, match="deadline exceeded"):
+                await call.receive()
+        assert cancelled == [pytest.approx(started_s + 2, abs=0.01)]
 
 
 async def test_methods_are_cancelled_when_the_client_disconnects(
