@@ -70,7 +70,9 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
             return ""
         longest = text.seconds(max(lengths_s))
         shortest = text.seconds(min(lengths_s)).removesuffix(" " + longest.split()[-1])  # a shared unit appears once
-        return f"{shortest} to {longest}" if min(lengths_s) else f"max {longest}"
+        if min(lengths_s):
+            return f"{shortest} to {longest}"
+        return f"0 to {longest}" if self.median_s else f"max {longest}"
 
     def __str__(self) -> str:
         return f"{self.summary} ({self.spread})" if self.spread and not self.until_repair else self.summary

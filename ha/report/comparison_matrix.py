@@ -129,9 +129,12 @@ def other_groups(result: ComparisonResult) -> Markup | None:
         for row in result.rows
     ]
     head = el("thead", el("tr", el("th", "Failure", scope="col", rowspan=2), *first), el("tr", *second))
+    legend = "✗: down until repair. A time: the median outage. Empty: no outage."
+    if "rollout" in groups:
+        legend += " Rollouts and replacements also stop if a failure happens to hit the active scheduler or controller."
     return fragment(
         el("h3", "What else stops"),
-        el("p", "✗ down until repair. Figures without ✗: short outages. Empty: no outage.", class_="note"),
+        el("p", legend, class_="note"),
         _scrolling(el("table", head, el("tbody", rows), class_="matrix compact")),
     )
 
@@ -142,5 +145,4 @@ def _compact(result: ComparisonResult, row: ComparedRow, shape: ComparedTopology
     found = cell(result, row, shape.name, group)
     if found.outages and not found.median_s:
         return el("td", el("span", str(found), class_="unseen"), class_="c-calm")
-    words = f"✗ {text.seconds(found.median_s)}" if found.until_repair else found.summary
-    return el("td", words, class_=_look(found), title=str(found))
+    return el("td", "✗ down" if found.until_repair else found.summary, class_=_look(found), title=str(found))

@@ -69,12 +69,13 @@ def _figures(result: ComparisonResult, row: ComparedRow, groups: Sequence[str]) 
         [
             el("th", text.capitalized(text.GROUPS[group]), scope="row"),
             *(_group_cost(result, row, name, group) for name in names),
-            *([el("td", _interval(differences[group]))] if group in differences else []),
+            *([el("td", _interval(result, row, differences.get(group)))] if differences else []),
         ]
         for group in groups
     ]
     redundancy = [el("td", _redundancy(full_runs(result, name, row.experiments[name]))) for name in names]
-    rows.append([el("th", "From repair to full redundancy", scope="row"), *redundancy])
+    empty = [el("td")] if differences else []
+    rows.append([el("th", "From repair to full redundancy", scope="row"), *redundancy, *empty])
     return grid(["Longest outage", *names, *(["Difference (95 % interval)"] if differences else [])], rows)
 
 
@@ -85,11 +86,15 @@ def _group_cost(result: ComparisonResult, row: ComparedRow, topology: str, group
     return el("td", str(cell(result, row, topology, group)), " ", counts)
 
 
-def _interval(found: Difference) -> str:
+def _interval(result: ComparisonResult, row: ComparedRow, found: Difference | None) -> str:
+    if found is None:
+        return "too few rounds"
+    if any(cell(result, row, shape.name, found.group).until_repair for shape in result.topologies):
+        return "depends on the repair"
     if not found.low_s and not found.high_s:
         return "none"
     middle, low, high = (
-        ("\N{MINUS SIGN}" if value_s < 0 else "+") + text.seconds(abs(value_s))
+        ("\N{MINUS SIGN}" if value_s < 0 else "+") + text.seconds(abs(value_s)) if value_s else "0"
         for value_s in (found.median_s, found.low_s, found.high_s)
     )
     return f"{middle} ({low} to {high})"

@@ -24,6 +24,7 @@ def outage(longest_s: float, *, until_repair: bool = False) -> GroupOutage:
         ([], "no result"),
         ([outage(0.0), outage(0.0)], "no outage"),
         ([outage(0.0), outage(0.0), outage(0.2)], "no outage (max 200 ms)"),
+        ([outage(0.0), outage(0.2)], "200 ms (0 to 200 ms)"),
         ([outage(0.25)], "250 ms"),
         ([outage(0.25), outage(0.25)], "250 ms"),
         ([outage(0.2), outage(1.5), outage(0.3)], "300 ms (200 ms to 1.50 s)"),
