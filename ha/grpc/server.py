@@ -11,6 +11,7 @@ exception in a method is logged, and ends only its call, too.
 
 *Batches.* A task for each call costs more than a read of the store. So a `BatchMethod` serves all unary calls that
 arrive together in one task. It is cancelled only when all of these calls are reset or past their deadlines.
+Each call still ends at its own deadline, even if its request is incomplete.
 
 *Memory.* A message may have at most `message_bytes`. All messages of a connection that wait for their methods may have
 at most `_BUFFERED_BYTES`. A call that exceeds this limit fails. `Call.send` waits until the client has accepted the
@@ -23,7 +24,6 @@ import traceback
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from math import inf
-from operator import attrgetter
 from struct import Struct
 from typing import NamedTuple, TypeAlias
 
@@ -58,7 +58,6 @@ _LINGER_S = 1.0
 _PREFIX = Struct(">BL")
 """Every message follows a flag (compressed) and its length."""
 _PREFIX_BYTES = _PREFIX.size
-_deadline = attrgetter("deadline")
 _NOT_GRPC = encode_headers([(":status", "415")])
 
 
@@ -251,11 +250,14 @@ class _Connection:
         """Jobs whose workers have not run yet."""
         self._idle_workers = trio.lowlevel.ParkingLot()
         self._is_writing = False
+        self._expiry = trio.CancelScope()
+        """Its deadline is no later than that of any call."""
         self._nursery: trio.Nursery
 
     async def run(self, data: bytes | bytearray) -> None:
         """Serve the connection, on which `data` has been received."""
         async with trio.open_nursery() as self._nursery:
+            self._nursery.start_soon(self._expire_calls)
             try:
                 self._receive(data)
                 while not self.core.failed and (data := await self._stream.receive_some(_RECEIVE_BYTES)):
@@ -290,6 +292,18 @@ class _Connection:
             scope.cancel()  # disconnected
         self._is_writing = False
 
+    async def _expire_calls(self) -> None:
+        """End each call at its deadline, until cancelled."""
+        while True:
+            with self._expiry:
+                await trio.sleep_forever()
+            now = trio.current_time()
+            for stream_id, call in list(self.calls.items()):
+                if call.deadline <= now:
+                    self._cancel(stream_id, DEADLINE_EXCEEDED, "context deadline exceeded")
+            self._expiry = trio.CancelScope(deadline=min((call.deadline for call in self.calls.values()), default=inf))
+            self.flush()
+
     def _receive(self, data: bytes | bytearray) -> None:
         batches: dict[str, _Job] = {}
         for event in self.core.receive(data):
@@ -319,6 +333,8 @@ class _Connection:
             except StatusError as error:
                 call.end(error.code, error.message)
                 return
+            if call.deadline < self._expiry.deadline:  # noqa: PLR1730  (setting a deadline is slow)
+                self._expiry.deadline = call.deadline
         method = self._methods.get(headers[":path"], _reject)
         if type(method) is not BatchMethod:
             self._start(method).add(call)
@@ -332,9 +348,10 @@ class _Connection:
                 batches[path] = self._start(self._methods[path])
             batches[path].add(call)
 
-    def _cancel(self, stream_id: int) -> None:
+    def _cancel(self, stream_id: int, code: int = CANCELLED, message: str = "") -> None:
+        """End a call. Cancel its job if that has no other open call."""
         if (call := self.calls.get(stream_id)) is not None:
-            call.end(CANCELLED, "")
+            call.end(code, message)
             if call.job is not None and not call.job.open_calls:
                 call.job.scope.cancel()
 
@@ -351,14 +368,11 @@ class _Connection:
             await self._idle_workers.park()
 
     async def _serve(self, job: _Job) -> None:
-        code, message = DEADLINE_EXCEEDED, "context deadline exceeded"
+        code, message = OK, ""
         method, calls = job.method, job.calls
-        if (deadline := max(map(_deadline, calls))) != inf:
-            job.scope.deadline = deadline
         with job.scope:
             try:
                 await (method.serve(calls) if isinstance(method, BatchMethod) else method(calls[0]))
-                code, message = OK, ""
             except Exception as error:  # noqa: BLE001  (one job must not end the others)
                 status = _status_of(error)
                 code, message = status.code, status.message

@@ -204,6 +204,22 @@ async def test_batch_is_cancelled_at_its_latest_deadline(
         assert cancelled == [pytest.approx(started_s + 2, abs=0.01)]
 
 
+async def test_each_call_of_a_batch_ends_at_its_own_deadline(block: grpc.Method, autojump_clock: MockClock) -> None:
+    async with connected({"/block": grpc.BatchMethod(block)}) as client:
+        unlimited, limited = await client.batch("/block", b"a", (b"b", {"grpc-timeout": "1S"}))
+        with trio.fail_after(1.1), pytest.raises(StatusError, match="deadline exceeded"):
+            await limited.receive()
+        assert not unlimited.ended
+
+
+async def test_deadline_ends_a_call_that_waits_for_its_batch(block: grpc.Method, autojump_clock: MockClock) -> None:
+    async with connected({"/block": grpc.BatchMethod(block)}) as client:
+        call = await client.call("/block", {"grpc-timeout": "1S"})
+        await call.send_raw(b"\0\0\0\0\x09half")
+        with trio.fail_after(1.1), pytest.raises(StatusError, match="deadline exceeded"):
+            await call.receive()
+
+
 async def test_methods_are_cancelled_when_the_client_disconnects(
     block: grpc.Method, cancelled: list[float], autojump_clock: MockClock
 ) -> None:
