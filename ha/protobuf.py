@@ -35,7 +35,7 @@ def read_fields(data: bytes, at: slice) -> Iterator[tuple[int, Wire]]:
     position, end = at.start, at.stop
     while position < end:
         tag = data[position]
-        if tag < 0x80:  # nearly always
+        if tag < 0x80:  # most tags have one byte
             position += 1
         else:
             tag, position = _read_varint(data, position, end)

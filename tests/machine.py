@@ -1,7 +1,7 @@
 """A readers-writer lock on the machine, across the processes of pytest-xdist.
 
-Every test holds it shared. A test that needs all cores holds it exclusively, and the other workers pause between two
-tests. ``flock`` lets readers overtake a waiting writer, so both take a second lock first: the turnstile.
+Every test holds a shared lock. A test that needs all cores holds it exclusively, and the other workers pause between
+two tests. ``flock`` lets readers overtake a waiting writer, so both take a second lock first: the turnstile.
 """
 
 from __future__ import annotations

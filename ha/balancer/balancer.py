@@ -25,7 +25,7 @@ from ha.world import Address, Credentials, Host, Stream, with_tls
 _RECHECK_S = 0.1
 """Delay before the next check of a backend whose last check disagrees with its state."""
 _START_S = 4.0
-"""For this long, a new balancer also rechecks backends that were never up. They may still be starting."""
+"""How long a new balancer also rechecks backends that were never up. They may still be starting."""
 
 _Positive = Annotated[float, Meta(gt=0)]
 _Count = Annotated[int, Meta(ge=1)]

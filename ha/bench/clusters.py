@@ -22,7 +22,7 @@ from ha.world import Host, World
 
 _READY_S = 120.0
 _POLL_S = 0.1
-"""More frequent polls slow down the start that they observe."""
+"""More frequent polls would slow down the start of the cluster."""
 _SEED = 1
 
 

@@ -38,7 +38,7 @@ _FILL_S = 120.0
 _RETRY_S = 0.1
 _EXISTS = 409
 _FIRST = "metadata.name=bench-0"
-"""Selects one object. Listing all would add to the memory of this process, which is measured too."""
+"""Selects one object. A full list would grow this process, whose memory is measured too."""
 _WHOLE, _MEMBER = "whole cluster", "etcd"
 _IDLE, _FULL = "idle", "full"
 _OURS, _ETCD = "ours", "with etcd"

@@ -1,7 +1,7 @@
 """A scoreboard of planted bugs: which checker finds each, how soon, and with how many faults.
 
-Each search is ``ha fuzz --mutant NAME`` on one core. Its time is processor time, so that parallel searches do not skew
-the result. A search that finds nothing stops after the limit, and its time counts like any other.
+Each search is ``ha fuzz --mutant NAME`` on one core. Times are processor time, so that parallel searches do not skew
+the result. A search that finds nothing stops at the time limit. Its time is included in the figures.
 
 The reference is a search by whole runs, with the same clusters, clients and kinds of faults. Each of its cases boots,
 disturbs, heals and inspects a cluster, without monitors and small buffers. It runs in the first round only.

@@ -1,4 +1,4 @@
-"""Worker processes for benchmarks that simulate."""
+"""Worker processes for benchmarks that run simulations."""
 
 from __future__ import annotations
 

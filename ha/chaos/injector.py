@@ -81,7 +81,7 @@ class Injector:
                 await self._undo_all()
 
     def add(self, faults: Sequence[Fault], *, load_s: float) -> None:
-        """Add faults to the running schedule. Their times and `load_s` count from its start."""
+        """Add faults to the running schedule. Their times and `load_s` are relative to the schedule's start."""
         assert self._entries is not None, "no schedule is running"
         for fault in faults:
             self._entries.start_soon(self._run_entry, fault, Random(self._random.getrandbits(64)), self._start, load_s)

@@ -118,7 +118,7 @@ class _NotReachedError(Exception):
 
 
 def _next_hit_s(fault: FaultEvent, injected: Sequence[FaultEvent]) -> float:
-    """Return when one of the nodes was next hit, by the same kind of fault or by one that forces a failover."""
+    """Return the time of the next fault on any of these nodes that has the same kind or forces a failover."""
     kinds = {fault.fault, *_PHASES_OF}
     later = (one for one in injected if one.attested and one.fault in kinds and one.at_s > fault.at_s)
     return min((one.at_s for one in later if set(one.nodes) & set(fault.nodes)), default=inf)

@@ -61,7 +61,7 @@ def _with_options(spec: object, arguments: argparse.Namespace) -> Comparison:
     problems = Problems("")
 
     def report(field: str, message: str, *, allowed: str = "", near: str = "") -> None:
-        """Name the argument of the command, not the field of the benchmark file."""
+        """Report a problem under the name of the command-line argument, not the benchmark field."""
         problems.report(re.sub(r"^of\[\d+\]", "TOPOLOGY", field), message, allowed=allowed, near=near)
 
     changed.check({}, report)

@@ -92,7 +92,7 @@ def _simulate(spec: Scenario, seed: int, session: _Session) -> int:
 
 
 def _exit_fork() -> NoReturn:
-    """End a forked process, and print the exception that is being raised, if any."""
+    """Print the current exception, if any, and exit the forked process."""
     if isinstance(sys.exception(), Exception):
         traceback.print_exc()
     sys.stdout.flush()
@@ -200,7 +200,7 @@ class _Session:
         return self.is_fork
 
     def _fork(self) -> bool:
-        """Return True in a new fork. In this process, wait for the end of the fork and return False."""
+        """Fork. Return True in the child. In the parent, wait for the child to exit and return False."""
         sys.stdout.flush()
         parent, pid = os.getpid(), fork()
         if pid == 0:

@@ -1,7 +1,7 @@
 """Runs kubectl against a simulated cluster.
 
-A port on loopback forwards the requests of kubectl to a simulated API server. Waiting for one blocks trio, so
-virtual time advances only while a request is under way. Requests change the simulation: use a fork of it.
+A port on loopback forwards the requests of kubectl to a simulated API server. Waiting for a request blocks trio,
+so virtual time advances only while one is served. Requests change the simulation, so call this only in a fork.
 
 Reads come from the cache of the API server (``resourceVersion=0``). So they work without a quorum, and they show what
 this server holds at this moment.

@@ -245,7 +245,7 @@ class Observer:
                 at_s=at_s,
                 namespace=namespace,
                 name=name,
-                since_s=at_s - age_s + 1,  # the timestamp has whole seconds
+                since_s=at_s - age_s + 1,  # the timestamp is truncated to seconds
                 min_available=wanted if isinstance(wanted, int) else budget["status"].get("desiredHealthy", 0),
                 owners=sorted({pod.owner or pod.uid for pod in selected if pod.namespace == namespace}),
             )

@@ -38,7 +38,7 @@ class CandidateConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, k
 
 class Candidate(Protocol):
     async def run(self) -> None:
-        """Keep the informers up to date. Also called on a standby instance, which may wait until it leads."""
+        """Keep the informers up to date. On a standby instance, this may first wait for leadership."""
         ...
 
     async def lead(self) -> None:
@@ -91,7 +91,7 @@ async def run_candidate(
         return metrics
 
     async def start_informers() -> None:
-        await elector.observed.wait()  # their retries would slow down an API server that is starting
+        await elector.observed.wait()  # informer retries would slow down a starting API server
         nursery.start_soon(candidate.run)
 
     async with trio.open_nursery() as nursery:

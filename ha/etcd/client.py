@@ -4,7 +4,7 @@
 tries the next one. With several members an attempt gets only its share of the time. A paused member accepts connections
 but never responds; it costs a fraction of the timeout, not all of it.
 
-**Slow clusters.** If attempts with all members time out, the leader or the machine is slow. Short attempts would never
+**Slow clusters.** If attempts time out on every member, the leader or the machine is slow. Short attempts would never
 succeed, and each one discards a TLS handshake. So for a while each attempt gets the whole timeout.
 
 **Retries.** A request that certainly had no effect is retried on the next member, and after a short pause on all of

@@ -15,7 +15,7 @@ from ha.http import Client, HttpError, Response
 from ha.world import Address, Dialler, Stream
 
 _SLOW_TIMEOUTS = 3
-"""A member counts as slow for this many request timeouts after an attempt timed out."""
+"""How long a member counts as slow after an attempt timed out, as a multiple of the request timeout."""
 
 
 class UnresponsiveError(Exception):
@@ -63,7 +63,7 @@ class Endpoint:
         return since_s + self._patience_s() <= trio.current_time()
 
     async def dial(self, address: Address) -> Stream:
-        """Dial for `http`, with the timeout of an attempt. A request that was never sent certainly had no effect."""
+        """Connect for `self.http` within the timeout of an attempt. If this fails, the request had no effect."""
         timeout_s = self._patience_s()
         with trio.move_on_after(timeout_s):
             try:
@@ -97,7 +97,7 @@ class Endpoint:
 
 
 class Endpoints:
-    """The members of a cluster. `timeout_s` limits a request with all its attempts."""
+    """The members of a cluster. `timeout_s` limits the total time of all attempts of a request."""
 
     def __init__(self, net: Dialler, addresses: Sequence[Address], *, timeout_s: float) -> None:
         if not addresses:

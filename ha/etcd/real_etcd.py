@@ -19,7 +19,7 @@ from ha.http import Client, HttpError
 from ha.world import Address, Credentials, Host, url, with_tls
 
 _START_S = 1.0
-"""A new member waits at most this long per member that starts before it."""
+"""The longest wait of a new member, for each member that starts before it."""
 _POLL_S = 0.01
 
 

@@ -133,7 +133,7 @@ class EtcdService:
         return _expect(self.machine.store.range(request), RangeResult)
 
     def local_range(self, request: RangeRequest) -> RangeResult:
-        """Read the state of this member. After a `barrier`, that is linearizable."""
+        """Read the state of this member. The read is linearizable if it follows a `barrier`."""
         _raise_if(transactions.check_key(request))
         return _expect(self.machine.store.range(request), RangeResult)
 

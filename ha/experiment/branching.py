@@ -1,4 +1,4 @@
-"""Simulates scenarios that start alike, and runs their common past only once.
+"""Simulates scenarios that begin the same way, and runs their common prefix only once.
 
 A paused simulation is a process that waits. To continue, it forks, which copies the simulated cluster within
 milliseconds. The result is the same as without a fork, event by event.
@@ -49,7 +49,7 @@ class BranchingSimulator:
         self._first: tuple[int, Connection] | None = None
         self._is_warm = False
         self.virtual_s = 0.0
-        """The virtual time that forks have simulated. A common past counts once."""
+        """The virtual time that forks have simulated. A common prefix counts once."""
 
     def run(self, scenario: Scenario, *, seed: int) -> Run:
         """Return the result of `run_scenario`.
@@ -133,7 +133,7 @@ class BranchingSimulator:
 
 
 def _past(scenario: Scenario, seed: int, at_s: float) -> bytes:
-    """Return everything that affects a simulation before this time of its load."""
+    """Return everything that affects a simulation before this time, counted from the start of the load."""
     experiment = scenario.experiment
     begun = [stage for stage in stages(scenario) if stage.at_s < at_s]
     times_s = [fault.occurrences_s(experiment.duration_s) for stage in begun for fault in stage.faults]

@@ -96,7 +96,7 @@ def judge(
 
 
 def violations_so_far(scenario: Scenario, run: Underway, monitored: list[Violation]) -> dict[Checker, str]:
-    """Return the violations in a simulation that has not ended, as a reason for each checker.
+    """Check a simulation that has not ended. Return the reason of each checker that fails.
 
     Outstanding requests have an unknown outcome. An exit counts only if it has an error code, because a fault that is
     still being injected may explain other exits.

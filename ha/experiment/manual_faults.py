@@ -42,7 +42,7 @@ class ManualFaults:
 
     def __init__(self, cluster: Cluster, host: Host, now_s: Callable[[], float]) -> None:
         self.token = host.secret_bytes(16).hex()
-        """A client needs it to inject a fault."""
+        """The secret that a client must send with each fault."""
         self.on_event: Callable[[Event], None] = lambda _: None
         """Receives every event."""
         self.injected: list[ManualFault] = []

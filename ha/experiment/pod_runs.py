@@ -41,7 +41,7 @@ class PodRuns:
         self._runs: dict[tuple[str, str], PodRun] = {}  # by node and uid
 
     def observe(self, event: Event) -> None:
-        """Pass on an event of the cluster. The first Pod of a StatefulSet starts the recording."""
+        """Forward a cluster event. The first Pod of a StatefulSet starts the recording."""
         self._emit(event)
         if not self._is_recording and isinstance(event, PodChange) and event.owner.startswith("StatefulSet/"):
             self._is_recording = True

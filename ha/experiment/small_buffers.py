@@ -1,7 +1,7 @@
-"""Shrinks the limits of the components of a simulation, so that a light and short load reaches them.
+"""Lowers the limits of simulated components, so that a short, light load reaches them.
 
-The code for a full buffer, a second page or a timeout hardly runs otherwise. FoundationDB's simulator does the same.
-Watches of the API change only for ConfigMaps, which the clients write: the observer must see every change of a Pod.
+Otherwise the code for a full buffer, a second page or a timeout rarely runs. FoundationDB's simulator does the same.
+API watches get lower limits only for ConfigMaps, which the clients write. The observer must see every Pod change.
 """
 # ruff: noqa: SLF001  (the limits are private)
 
@@ -23,7 +23,7 @@ from ha.world.sim.escape import patched
 
 _BOOKMARK_S = 0.2
 _TIMEOUT_SHARE = 0.15
-"""Of etcd's request timeout. That is shorter than the timeout of the clients."""
+"""The factor for etcd's request timeout. It makes etcd time out before its clients do."""
 
 
 def small_buffers() -> AbstractContextManager[None]:

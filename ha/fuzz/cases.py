@@ -19,7 +19,7 @@ _CONTROL_PLANE_EVERY = 5
 The choice is not random: a one-minute search has so few seeds that it might draw none.
 """
 _CLIENTS = [(1, 3), (4, 6), (3, 12), (2, 24)]
-"""A few clients can all block on a partitioned member, and then send no more reads. Extra clients cost little."""
+"""With few clients, all may block on a partitioned member and stop reading. Extra clients cost little."""
 _RATE_PER_S = [(2, 20.0), (3, 30.0), (1, 50.0)]
 _KEYS = [(1, 1), (4, 3), (2, 10)]
 _WATCHERS = [(6, 4), (1, 8)]

@@ -10,7 +10,7 @@ from ha.fuzz.tasks import Explored, Space
 
 PATHS_MAX = 200
 _STEPS_MAX = 16
-"""A longer path takes too long to rebuild, and its history too long to check."""
+"""A longer path takes too long to rebuild and to check."""
 _RESUME_EVERY = 4
 
 

@@ -26,7 +26,7 @@ from ha.spec.write import dump
 _CASE_LIMIT_S = 300.0
 """The real time by which a task may exceed its limit to finish a case. After that, it is reported as hung."""
 _TREE_LIMIT_S = 300.0
-"""A tree starts no case after this real time, so that a slow machine does not look like a hung simulation."""
+"""The real time after which a tree starts no new case. Otherwise a slow machine would look like a hang."""
 
 
 class Limits(msgspec.Struct, frozen=True, kw_only=True):

@@ -27,7 +27,7 @@ _LIMIT_S_PER_NODE = 4.0
 def shrink(finding: Finding, is_late: Callable[[], bool]) -> Shrunk:
     """Return the simplest case found that fails the same checker. The process must not have other threads.
 
-    If healing the case reveals a lost write, preserve that failure instead, unless a monitor reported the case.
+    If healing the case reveals a lost write, shrink that failure instead, unless a monitor reported the case.
     """
     assert finding.path is not None, "only a finding with a path can be shrunk"
     path, kind, is_healed = finding.path, finding.judged.kinds[0], finding.is_healed

@@ -40,7 +40,7 @@ _HEADER_LIST_BYTES = 64 << 10
 _CONTROL_BYTES = 1 << 20
 """Control frames that may wait for the transport. A client that does not read them is attacking."""
 _DIRECT_BYTES = _CONTROL_BYTES // 2
-"""Whole responses that may wait for the transport. Further ones wait on their streams."""
+"""`respond` writes directly to the output only below this size. Further responses wait on their streams."""
 _WINDOW_MAX = (1 << 31) - 1
 _HEADER_BYTES, _pack, _unpack = frames.HEADER.size, frames.HEADER.pack, frames.HEADER.unpack_from
 _NOTHING = memoryview(b"")
@@ -106,7 +106,7 @@ class Connection:
         self._events: list[Event] = []
         self._decoder = HeaderDecoder(list_bytes=_HEADER_LIST_BYTES)
         self._last_headers: tuple[list[Header], Mapping[str, str]] = [], {}
-        """The decoder returns the same list for a repeated block."""
+        """The last header list and its dictionary. The decoder returns the same list for a repeated block."""
         self._streams: dict[int, _Stream] = {}
         self._last_stream = 0
         self._incomplete: tuple[int, int, bytes] | None = None

@@ -6,7 +6,7 @@ from enum import IntEnum
 from struct import Struct
 
 HEADER = Struct(">LBL")
-"""Length of the payload (24 bits) with the type (8 bits), flags, stream."""
+"""Payload length (24 bits) and type (8 bits) in one number, then flags and stream."""
 
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)
 ACK = END_STREAM = 0x1

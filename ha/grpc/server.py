@@ -74,7 +74,7 @@ class Call:
         """The headers of the request."""
         self.deadline = deadline
         self.job: _Job | None = None
-        """None while the call of a `BatchMethod` waits for its request."""
+        """The job that serves this call. None while a call of a `BatchMethod` waits for its request."""
         self._connection = connection
         self._stream_id = stream_id
         self._buffer = bytearray()
@@ -132,7 +132,7 @@ class Call:
             trailers = encode_trailers(code, message)
             self._connection.core.end(self._stream_id, trailers if self._has_headers else RESPONSE_HEADERS + trailers)
 
-    def feed(self, data: bytes, ended: bool) -> bool:  # noqa: FBT001  (keywords cost time)
+    def feed(self, data: bytes, ended: bool) -> bool:  # noqa: FBT001  (keyword arguments are slower)
         """Add data from the client. Return whether `receive` can return at once."""
         self._ended = ended
         if self._error is None:
@@ -151,7 +151,7 @@ class Call:
         return ended
 
     def _close(self) -> bool:
-        """Forget the call. Return False if it had ended before."""
+        """Remove the call from its connection. Return False if it had already ended."""
         if self._connection.calls.pop(self._stream_id, None) is None:
             return False
         if self._buffer or self._messages:
@@ -196,7 +196,7 @@ Method: TypeAlias = Callable[[Call], Awaitable[None]] | BatchMethod
 
 
 class _Job:
-    """What a worker serves at a time: one call, or a batch."""
+    """A worker's unit of work: one call, or a batch."""
 
     __slots__ = ("calls", "method", "open_calls", "scope")
 
@@ -381,7 +381,7 @@ class _Connection:
         if job.open_calls:
             for call in calls:
                 call.end(code, message)
-        calls.clear()  # they refer to the job
+        calls.clear()  # break the reference cycle with the job
         if self.calls or self._is_writing:
             self.flush()  # the responses of several jobs share one write
         else:

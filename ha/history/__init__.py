@@ -195,7 +195,7 @@ class BudgetChange(_Event, frozen=True, tag="budget"):
     """The budget was created no later than this."""
     min_available: int
     owners: list[str]
-    """The controllers of the Pods that it selects, and the uids of selected Pods without a controller."""
+    """For each Pod that the budget selects: its controller, or its uid if it has no controller."""
 
 
 class ReadyChange(_Event, frozen=True, tag="readyz"):

@@ -63,7 +63,7 @@ class LeaderElector:
         self.leading = False
         self.holder = ""
         self.observed = trio.Event()
-        """Set when the Lease was first read or written: the API server works."""
+        """Set after the first read or write of the Lease, which shows that the API server works."""
         self._client = client
         self._name = lease_name
         self._identity = identity

@@ -8,7 +8,7 @@ import orjson
 
 from ha.kube.kinds import Object
 
-SECRET_TYPE = "kubernetes.io/service-account-token"  # noqa: S105  (no secret)
+SECRET_TYPE = "kubernetes.io/service-account-token"  # noqa: S105  (not a password)
 ACCOUNT_NAME = "kubernetes.io/service-account.name"
 """The annotation that names the ServiceAccount of a token Secret."""
 LIFETIME_MAX_S = 2**32

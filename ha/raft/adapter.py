@@ -255,7 +255,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
             self._SyncObj__raftState == _State.FOLLOWER
             and self._SyncObj__raftLastApplied == self._SyncObj__raftCommitIndex
             and self.now < self._SyncObj__raftElectionDeadline
-        ):  # most ticks of a follower: PySyncObj itself has nothing to do
+        ):  # in most ticks of a follower, PySyncObj has nothing to do
             self.append_proposals()
             self.compact_log()
         else:

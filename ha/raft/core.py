@@ -327,7 +327,7 @@ class RaftCore(SyncObjAdapter):
         self.journal.become_member(founders)
         self.vote_for_self()
         is_first_founder = len(founders) > 1 and self.journal.disk_id == min(founders.values())
-        if is_first_founder and self._timing.election_s >= FAST_ELECTION_S:  # a short timeout is nearly over by now
+        if is_first_founder and self._timing.election_s >= FAST_ELECTION_S:  # a short timeout expires soon anyway
             self.set_election_deadline(self.now + self._timing.heartbeat_s)  # a new cluster has no leader to wait for
 
     def _check_admission(self) -> None:

@@ -116,7 +116,7 @@ class Replica(Engine):
             self._proposals.remove(sequence)
 
     async def propose_all(self, commands: Sequence[bytes]) -> list[object]:
-        """See `Engine`. Needs no task for each command, unless some may be rejected."""
+        """See `Engine`. Uses only the caller's task, unless a command may be rejected."""
         has_room = len(self._proposals) + len(commands) <= MAX_PENDING
         if not self.knows_leader or not has_room or max(map(len, commands), default=0) > MAX_COMMAND_BYTES:
             return await super().propose_all(commands)
@@ -127,7 +127,7 @@ class Replica(Engine):
         try:
             for call in calls:
                 if not call.is_done:
-                    with suppress(RaftError):  # it stays in `call.error`
+                    with suppress(RaftError):  # returned below, from `call.error`
                         await self._timeouts.wait(call)
         finally:
             for sequence in sequences:

@@ -42,7 +42,7 @@ _JUST_BEFORE_S = 0.1
 """An outage may begin slightly before the injection of its fault is recorded."""
 _LONG_OUTAGE_S = 1.0
 _SERVED_SHARE = 0.9
-"""An operation group goes on during an outage if this share of its requests succeeds."""
+"""An operation group counts as available during an outage if this share of its requests succeeds."""
 
 
 def finding(run: Run) -> str:
@@ -61,7 +61,7 @@ def finding(run: Run) -> str:
 
 
 def partial_outage(run: Run) -> list[str]:
-    """Return clauses on how requests failed during the longest write outage, and which ones went on.
+    """Return clauses that describe which requests failed during the longest write outage, and which continued.
 
     Empty if the outage was short, or if it stopped all requests.
     """
@@ -73,7 +73,7 @@ def partial_outage(run: Run) -> list[str]:
     served = [group for group, found in sent.items() if found and _stayed_available(found, writes.longest_s)]
     if not served or "write" in served:
         return []
-    clauses = [f"{text.enumeration([text.GROUPS[group] for group in served], 'and')} went on"]
+    clauses = [f"{text.enumeration([text.GROUPS[group] for group in served], 'and')} continued"]
     failed_reads = [one for one in sent.get("read", []) if one.outcome != "ok"]
     if failed_reads and "read" not in served:
         slowest_s = max((one.completed_s or inf) - one.invoked_s for one in failed_reads)

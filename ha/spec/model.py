@@ -272,7 +272,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "must all exist in the end. cached-read: read ConfigMaps from the caches of the API servers. service: send "
             "HTTP requests to a Service, through kube-proxy. rollout: create Deployments and wait for their Pods. "
             "replacement: delete Pods of a Deployment and wait for new ones. deployment: run the Pods of a Deployment. "
-            "stateful-set: run those of a StatefulSet. "
+            "stateful-set: run the Pods of a StatefulSet. "
             "eviction: evict all Pods of a Deployment whose disruption budget allows one. "
             "churn: create and delete the Pods of a Service, more than fit on the nodes. "
             "query: send requests with rare options, whose responses only the monitors check. "
@@ -295,7 +295,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         Meta(
             description="Operations per second of all clients together. Default: 50 for cached-read and query, "
             "100 for service, 1 for rollout, replacement, eviction and churn, otherwise a closed loop. "
-            "deployment, stateful-set: how many times per second it is scaled to a random number of replicas. "
+            "deployment, stateful-set: how many times per second to scale it to a random number of replicas. "
             "Default: never."
         ),
     ] = field(name="rate", default=None)

@@ -1,7 +1,7 @@
 """Pods of a Service come and go, so that the scheduler and the controllers of endpoints always have work.
 
 Each Pod requests more than half of a node's processors, and there is one Pod more than there are nodes. So one must
-wait. Every other Pod never becomes ready, so it must get no traffic. A few more Pods compete for one node. They test
+wait. Every second Pod never becomes ready, so it must get no traffic. A few more Pods compete for one node. They test
 memory requests, anti-affinity and extended resources.
 
 The workload records no operations: the observer records the Pods, and the final inspection checks the endpoints.
@@ -47,7 +47,7 @@ class Churn:
             name = self._context.name
             spec = {"selector": {"app": name}, "ports": [{"port": 80}]}
             await self._api.create(SERVICE, {"metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec})
-            async with trio.open_nursery() as nursery:  # at once: the scheduler must count bindings under way
+            async with trio.open_nursery() as nursery:  # concurrently: the scheduler must count pending bindings
                 for _ in range(len(self._context.pod_nodes) + 1):
                     nursery.start_soon(self._create)
             for pod in _rivals(f"{name}-rival", nodes[-1]):

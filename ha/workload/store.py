@@ -192,7 +192,7 @@ class StoreRequests:
         return Range(whole.key, whole.range_end, self._random.choice(self._revisions), serializable)
 
     def _compact(self) -> StoreRequest:
-        """Compact at the oldest known revision. A new client takes a recent one, so that short runs compact too."""
+        """Compact at the oldest known revision. A new client uses a recent one, so that short runs compact too."""
         if len(self._revisions) == _REMEMBERED_REVISIONS:
             return Compact(self._revisions[0])
         return Compact(self._revisions[-2]) if len(self._revisions) > 2 else self._read()

@@ -307,7 +307,7 @@ class Processes(Protocol):
         ...
 
     def container(self, spec: ContainerSpec, files: Mapping[str, bytes]) -> Container:
-        """The container of this process. Call it once. `files`: what it contains at first.
+        """Create the container of this process, with `files` as its initial content. Call this only once.
 
         The real world runs programs of this machine. The simulated one only imitates the duration and exit code of
         simple commands.

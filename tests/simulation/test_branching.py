@@ -1,4 +1,4 @@
-"""A path (a seed for the past, then a time and a seed for each branch) decides everything that a simulation does.
+"""A path fully determines a simulation. It has an initial seed, then a time and a seed for each branch.
 
 Forks run in workers, because the process of the tests may have threads. ``HA_PATHS=50`` replays more paths.
 """

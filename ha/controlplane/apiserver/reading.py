@@ -4,7 +4,7 @@
 * A list without a resourceVersion reads the store's revision (linearizably), waits until the cache reaches it, and
   reads the cache. So it sees every write acknowledged before the request, without a copy of all objects from the store.
   If the cache does not get there in time, for example because its watch is lost, the store itself is listed.
-  Concurrent lists share a read of the revision, provided that it began after they arrived.
+  Concurrent lists share one read of the revision, if that read began after they arrived.
 * ``resourceVersion=0`` reads the cache in its present state. This works while the store has no quorum.
 * Any other resourceVersion waits at most `wait_s` until the cache reaches it, and then fails with 504.
 * Later pages and exact revisions are read from the store at their revision. The first page of a consistent list comes
@@ -126,7 +126,7 @@ class Reader:
     async def _current_revision(self) -> int:
         """Return the store's revision, linearizably. Raises ApiError.
 
-        A controller-manager starts with two dozen lists. They share reads, or each would connect to the store.
+        A controller-manager starts with two dozen lists. Without shared reads, each would connect to the store.
         """
         earlier_reads = self._reads
         with trio.move_on_after(_TURN_S) as waiting:

@@ -477,7 +477,7 @@ def _restore(new: Object, old: Object, fields: Iterable[str]) -> None:
 
 
 def _desired_state(strategy: Strategy, obj: Object) -> Object:
-    """Return the fields whose changes `metadata.generation` counts.
+    """Return the fields whose changes increment `metadata.generation`.
 
     These include the annotations of a Deployment, because its ReplicaSets inherit them.
     """

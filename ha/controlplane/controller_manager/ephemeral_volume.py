@@ -20,7 +20,7 @@ class EphemeralVolumeController(Controller):
     workers = 1
 
     def keys(self, kind: Kind, old: Object | None, new: Object | None) -> Iterable[Key]:
-        """Return new Pods with ephemeral volumes, and Pods whose claim name a deletion has freed."""
+        """Return new Pods with ephemeral volumes, and Pods that need the name of a deleted claim."""
         if kind is POD:
             return [object_key(new)] if old is None and new is not None and ephemeral_claims(new) else []
         if old is None or new is not None:

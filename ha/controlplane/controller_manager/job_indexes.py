@@ -50,7 +50,7 @@ def earlier_failures(pod: Object) -> int:
 
 
 def met_success_rule(spec: Object, completed: frozenset[int]) -> int | None:
-    """Return the number of the first rule of ``successPolicy`` that the completed indexes meet."""
+    """Return the position of the first rule of ``successPolicy`` that the completed indexes meet."""
     for i, rule in enumerate(spec.get("successPolicy", {}).get("rules") or ()):
         wanted = parse_indexes(rule.get("succeededIndexes", f"0-{spec['completions']}"), spec["completions"])
         if wanted and len(wanted & completed) >= (rule.get("succeededCount") or len(wanted)):

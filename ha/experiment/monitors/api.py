@@ -54,7 +54,7 @@ class _Collection(NamedTuple):
         return not path or object_of(kv)[parent].get(field, "") == value
 
     def versions(self, ledger: Ledger, revision: int) -> list[tuple[bytes, int]]:
-        """Return key and resource version of each object at a revision."""
+        """Return the key and resource version of each object at a revision."""
         kvs = ledger.range(self.prefix, self.prefix + b"\xff", revision)
         return [(kv.key, kv.mod_revision) for kv in kvs if self.selects(kv)]
 

@@ -75,7 +75,7 @@ class BalancerMonitor(Monitor):
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)
         self._streaks: Counter[Backend] = Counter()
-        """The number of equal results in a row, by backend."""
+        """The number of consecutive health checks with the same result, by backend."""
         self._results: dict[Backend, str] = {}
 
     def patches(self) -> list[Patch]:

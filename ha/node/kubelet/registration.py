@@ -26,7 +26,7 @@ _VERSION = "v1.32.0"
 _RETRY_MIN_S = 0.1
 _RETRY_MAX_S = 2.0
 _START_S = 4.0
-"""A new kubelet does not back off for this long. The API servers may still be starting."""
+"""How long a new kubelet retries without backing off. The API servers may still be starting."""
 _CONDITIONS = (
     ("MemoryPressure", "False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
     ("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),

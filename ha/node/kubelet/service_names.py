@@ -45,7 +45,7 @@ class ServiceNames:
 
 
 def resolver_files(pod: Object, pod_ip: str, node_ip: str) -> dict[str, str]:
-    """Return the files with which a pod resolves names, by path. Its node is its DNS server."""
+    """Return the resolver files of a pod, by path. The pod uses its node as the DNS server."""
     spec, name = pod["spec"], host_name(pod)
     domain = f"{pod['metadata']['namespace']}.svc.cluster.local"
     full_name = [f"{name}.{spec['subdomain']}.{domain}"] if spec.get("subdomain") else []

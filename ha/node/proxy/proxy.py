@@ -4,8 +4,8 @@ Upstream limits how often it programs the kernel (``BoundedFrequencyRunner``). H
 period is applied at once. Later changes within the minimum period are applied together at its end. The proxy applies
 nothing before it has listed both Services and EndpointSlices, because a partial table would cut existing connections.
 
-Unlike upstream, the first ready endpoint of a slice ends the period early. Until it is applied, the Service may refuse
-connections, and a client Pod here starts within milliseconds.
+Unlike upstream, the first ready endpoint of a slice ends the period early. The Service may refuse connections
+until that endpoint is applied. This matters here, because a client Pod starts within milliseconds.
 """
 
 from __future__ import annotations

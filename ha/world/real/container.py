@@ -140,7 +140,7 @@ class RealContainer:
                 fcntl.ioctl(0, termios.TIOCSCTTY, 0)
 
         with ours, theirs:
-            process = subprocess.Popen(  # noqa: S603  (a single thread; any command is the point)
+            process = subprocess.Popen(  # noqa: S603  (a single thread; containers run arbitrary commands)
                 list(argv),
                 env=dict(environment),
                 start_new_session=True,  # so that ``kill 0`` in a command does not reach the node
@@ -174,7 +174,7 @@ class RealContainer:
             stays_root = uid == self._spec.user == self._spec.group == 0  # a user namespace cannot bind low ports
             if not stays_root or _libc.unshare(namespaces) != 0:
                 _check(_libc.unshare(namespaces | _CLONE_NEWUSER), "unshare")
-                die_with_parent(parent)  # the kernel may have reset this with the credentials
+                die_with_parent(parent)  # a change of credentials may have reset this
                 _map_ids(f"{self._spec.user} {uid} 1", f"{self._spec.group} {gid} 1")
                 self._capabilities = _USER_NAMESPACE_CAPABILITIES
             _mount(None, Path("/"), _MS_PRIVATE | _MS_REC)
@@ -228,7 +228,7 @@ class RealContainer:
             overlays = {f"/{name}" for name in _OVERLAID if (self._disk / "work" / name).exists()}
             paths |= {"/", *overlays} - {mount.path for mount in self._spec.mounts}
         for target in map(self._locate, paths):
-            kept = os.statvfs(target).f_flag & _KEPT_FLAGS  # the kernel forbids to drop them
+            kept = os.statvfs(target).f_flag & _KEPT_FLAGS  # the kernel refuses to clear these flags
             _mount(None, target, _MS_REMOUNT | _MS_BIND | _MS_RDONLY | kept)
 
     def _add_devices(self) -> None:
@@ -329,7 +329,7 @@ def _name_servers() -> bytes:
 
 
 def _confine(root: Path, directory: str, capabilities: int) -> None:
-    """Enter the container. Keep only these capabilities, and let no program gain others."""
+    """Enter the container. Keep only these capabilities, and prevent programs from gaining others."""
     os.chroot(root)
     os.chdir(f"/{directory.lstrip('/')}")
     header, sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION), (ctypes.c_uint32 * 6)(capabilities, capabilities)

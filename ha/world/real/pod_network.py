@@ -1,4 +1,4 @@
-"""Gives the commands of a container the network of a Pod, although they share that of the machine.
+"""Emulates a Pod's network for the commands of a container, which share the machine's network.
 
 The kernel suspends each bind(2) and connect(2) of a command. The process of the container rewrites the address in the
 memory of the command, and lets the call continue. The data of a connection is not relayed.
@@ -8,10 +8,10 @@ memory of the command, and lets the call continue. The data of a connection is n
 * Privileged ports on cluster addresses become their `actual_port`. So ``wget web`` and DNS work without root.
 * There is no IPv6, because ``::`` would be every address of the machine.
 
-The same filter lets a change of owner succeed without effect. A container has only one user, so ``chown`` and the
-``tar`` of ``kubectl cp`` would fail.
+The same filter makes chown(2) succeed without effect. A container has only one user, so ``chown`` and the
+``tar`` of ``kubectl cp`` would otherwise fail.
 
-This is no protection against a hostile command: its other threads can change the address again.
+This does not protect against a hostile command: its other threads can change the address again.
 Rejected: a network namespace (without root, all traffic needs a relay), and ``LD_PRELOAD`` (needs a compiler).
 """
 
@@ -38,7 +38,10 @@ _OWN = ("0.0.0.0", "127.0.0.1")  # noqa: S104  (replaced, not bound)
 
 
 def translate(address: Address, pod_ip: str) -> Address:
-    """Return the address on the machine. Port 0 stays, because clients bind it before they dial another machine."""
+    """Return the address to use on the machine.
+
+    ``0.0.0.0:0`` is not changed, because clients bind it before they dial another machine.
+    """
     ip = pod_ip if address.ip in _OWN and address != (_OWN[0], 0) else address.ip
     is_in_cluster = ip.split(".")[:2] == pod_ip.split(".")[:2]
     return Address(ip, actual_port(address.port) if is_in_cluster else address.port)

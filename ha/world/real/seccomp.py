@@ -43,7 +43,7 @@ _PR_SET_NO_NEW_PRIVS = 38
 _SET_MODE_FILTER = 1
 _NEW_LISTENER = 1 << 3
 _WAIT_KILLABLE_RECV = 1 << 5
-"""Signals do not interrupt a suspended call. Since Linux 5.19; before, an interrupted call is suspended again."""
+"""Signals do not interrupt a suspended call. Before Linux 5.19 they do, and the call is suspended again."""
 _ALLOW, _NOTIFY = 0x7FFF0000, 0x7FC00000
 
 # struct seccomp_notif: id, pid, and nr and args of seccomp_data. struct seccomp_notif_resp: id, val, error, flags.
@@ -81,7 +81,7 @@ def intercept(*calls: str) -> int:
         struct.pack("=HBBI", code, if_true, if_false, value)
         for code, if_true, if_false, value in (
             (0x20, 0, 0, 4),  # load seccomp_data.arch
-            (0x15, 0, len(numbers) + 1, _NUMBERS["arch"]),  # equal, else allow
+            (0x15, 0, len(numbers) + 1, _NUMBERS["arch"]),  # if not equal, allow
             (0x20, 0, 0, 0),  # load seccomp_data.nr
             *((0x15, len(numbers) - i, 0, number) for i, number in enumerate(numbers)),  # if equal, notify
             (0x06, 0, 0, _ALLOW),
@@ -110,6 +110,6 @@ def receive(notifications: int) -> Call | None:
 
 
 def respond(notifications: int, call_id: int, error: int | None = None) -> None:
-    """Let a call continue, or skip it and return this error number. 0: it succeeds."""
+    """Let a call continue, or skip it and make it return this error number (0: success)."""
     with suppress(FileNotFoundError):  # see `receive`
         fcntl.ioctl(notifications, _SEND, _RESPONSE.pack(call_id, 0, -(error or 0), _CONTINUE if error is None else 0))

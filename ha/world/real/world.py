@@ -1,7 +1,7 @@
 """The real world from outside: nodes as process groups on loopback, forked by the zygote.
 
 `open_world` starts the zygote with exec. Forking the caller would not be safe, since the caller runs trio and may have
-threads. It costs one start of Python with all imports, unless the caller has forked a zygote before it started trio.
+threads. The exec loads Python and all imports again, unless the caller forked a zygote before starting trio.
 All information about processes comes from the zygote. This side only sends requests, and checks at the end that no
 process is left.
 

@@ -1,4 +1,4 @@
-"""The commands of a container stay inside it, and share the fate of its process."""
+"""The commands of a container stay inside it, and pause and die with its process."""
 
 from __future__ import annotations
 

@@ -88,7 +88,7 @@ def test_fault_during_an_operation_is_the_cause_of_its_delay() -> None:
 
 
 @pytest.mark.parametrize(("completed_s", "how"), [(KILL_S + 1.5, "within 500 ms"), (None, "or timed out")])
-def test_partial_outage_names_the_requests_that_went_on(completed_s: float | None, how: str) -> None:
+def test_partial_outage_names_the_requests_that_continued(completed_s: float | None, how: str) -> None:
     read = Operation(
         workload="w", client=0, type="read", key="k", invoked_s=KILL_S + 1, completed_s=completed_s, outcome="fail"
     )
@@ -97,7 +97,7 @@ def test_partial_outage_names_the_requests_that_went_on(completed_s: float | Non
     assert partial_outage(msgspec.structs.replace(run, operations=[read])) == []
     assert partial_outage(msgspec.structs.replace(run, operations=[read, cached])) == [
         f"consistent reads failed {how}",
-        "cached reads went on",
+        "cached reads continued",
     ]
 
 

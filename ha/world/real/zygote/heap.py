@@ -15,8 +15,8 @@ import gc
 import sys
 
 _COLLECT_EVERY = 10_000
-"""New container objects between two garbage collections. With Python's default of 700, an etcd member under load, which
-keeps many objects and creates few cycles, spends 5 % of its time on collections."""
+"""The number of new container objects between two garbage collections. An etcd member keeps many objects and creates
+few cycles. With Python's default of 700, it spends 5 % of its time on collections under load."""
 _BLOCK_BYTES = {"PyObject_Malloc": range(512, 0, -16), "PyMem_RawMalloc": (1016, 248, 56, 24)}
 """Sizes to fill, by allocator. Python keeps a pool for each size, and the C library splits larger blocks."""
 _HEADER_BYTES = 16

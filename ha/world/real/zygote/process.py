@@ -79,7 +79,7 @@ class ZygoteProcess:
                 os.chdir(directory)
                 reset_descriptors(log_fd, kept=theirs.fileno())
                 main(theirs.detach())
-            finally:  # after an exception: `main` does not return
+            finally:  # reached only after an exception, because `main` never returns
                 traceback.print_exc()
                 os._exit(1)
         theirs.close()
@@ -104,7 +104,7 @@ class ZygoteProcess:
                     await trio.lowlevel.wait_readable(self._pidfd)
             await self._kill_leftovers()
         finally:
-            with suppress(ChildProcessError):  # SIGCHLD is ignored
+            with suppress(ChildProcessError):  # raised if SIGCHLD is ignored
                 os.waitpid(self.pid, os.WNOHANG)  # noqa: ASYNC222  (does not block)
             os.close(self._pidfd)
 

@@ -357,7 +357,7 @@ def _receive_setup(supervisor: socket.socket) -> protocol.Setup:
 
 
 def _preload(modules: list[str]) -> None:
-    """Import modules, and raise the limit of open files. Raises ValueError."""
+    """Import modules, and increase the limit of open files. Raises ValueError."""
     sys.modules["cryptography"] = None  # type: ignore[assignment]  # PySyncObj would load it for an unused feature
     for module in modules:
         import_module(module)
