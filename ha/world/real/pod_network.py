@@ -81,6 +81,8 @@ def _handle_call(call: seccomp.Call, pod_ip: str) -> int | None:
             if family == _IPV4 and (actual := translate(given, pod_ip)) != given:
                 data = _ADDRESS.pack(family, actual.port, socket.inet_aton(actual.ip))
                 os.pwrite(memory.fileno(), data, call.arguments[1])
+    except PermissionError:
+        return None  # the program protects its memory, as ssh-agent does; its address stays unchanged
     except (OSError, OverflowError, struct.error):
         return errno.EFAULT
     return None
