@@ -19,7 +19,7 @@ from ha.kube.conditions import with_condition
 from ha.kube.custom_kinds import custom_kinds
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CUSTOM_RESOURCE_DEFINITION, Object
-from ha.kube.meta import is_deleting, name_of, timestamp
+from ha.kube.meta import is_deleting, name_of, timestamp, uid_of
 
 _RETRY_S = 0.2
 _ACCEPTED = {"type": "NamesAccepted", "status": "True", "reason": "NoConflicts", "message": "no conflicts found"}
@@ -92,6 +92,8 @@ class Definitions:
     async def _clean_up(self, definition: Object) -> bool:
         """Delete the objects of a definition, then remove its finalizer. Return whether it is done."""
         for kind in custom_kinds(definition)[:1]:  # versions share their objects
+            if kind not in self._registry.strategies:  # the definition changed since it was listed
+                return False
             strategy, cache = self._registry.strategies[kind], self._cache.caches[kind]
             for entry in list(cache.scan()):
                 namespace, _, name = entry.path.rpartition("/")
@@ -100,11 +102,13 @@ class Definitions:
                 except ApiError as error:
                     if error.status != 404:
                         raise
-            if cache.size:
+            if cache.size or self._cache.caches.get(kind) is not cache:
                 return False
 
         def finish(found: Object) -> Object:
-            meta, status = found["metadata"], found["status"]
+            if uid_of(found) != uid_of(definition):
+                return found
+            meta, status = found["metadata"], found.setdefault("status", {})
             meta["finalizers"] = [finalizer for finalizer in meta.get("finalizers") or () if finalizer != CLEANUP]
             status["conditions"] = with_condition(
                 status.get("conditions"), _DELETED, timestamp(self._registry.wall_clock())

@@ -105,7 +105,9 @@ class Handlers:
             return await self._post_binding(request, route)
         if not route.kind.storable:
             return await self._post_review(request, route)
-        strategy = self._registry.strategies[route.kind]
+        strategy = self._registry.strategies.get(route.kind)
+        if strategy is None:  # its definition changed during authorization
+            raise errors.no_such_resource()
         response = await self._verbs[verb](request, strategy, route)
         if strategy.deprecation and isinstance(response, Response):
             response = add_warnings(response, [strategy.deprecation])

@@ -412,8 +412,9 @@ class Registry:
 
     async def find(self, strategy: Strategy, key: str) -> tuple[Stored | None, bool]:
         """Return an object, and whether it comes from the cache and may be outdated."""
-        if self._cache.synced:
-            entry = self._cache.caches[strategy.kind].get(key.removeprefix(strategy.kind.prefix))
+        cache = self._cache.caches.get(strategy.kind)  # a custom kind may be removed during a request
+        if self._cache.synced and cache is not None:
+            entry = cache.get(key.removeprefix(strategy.kind.prefix))
             if entry is not None:
                 return Stored(key, entry.raw, entry.revision), True
         return await self.store.get(key), False

@@ -214,3 +214,27 @@ async def test_a_deprecated_version_without_subresources(api: Api) -> None:
     response = await api.request("GET", f"{CRONTABS}/a")
     assert "deprecated" in response.headers["warning"]
     assert orjson.loads(response.body)["status"] == {"replicas": 3}
+
+
+async def test_definitions_can_be_deleted_together(world: FakeWorld) -> None:
+    """A slow server still works on the first definition when another server removes the second."""
+    machine = EtcdMachine()
+    async with api_server(world, machine=machine) as api, api_server(world, machine=machine, node="cp-2") as slow:
+        for plural, kind in (("as", "A"), ("bs", "B")):
+            await api.post(DEFINITIONS, definition(plural, kind=kind, shortNames=[]))
+            await condition(api, f"{plural}.stable.example.com", "Established")
+            held = {**crontab("a"), "kind": kind, "metadata": {"name": "a", "finalizers": ["example.com/a"]}}
+            await api.post(CRONTABS.replace("crontabs", plural), held)
+            await api.delete(f"{DEFINITIONS}/{plural}.stable.example.com")
+        slow.etcd.read_delay_s = 3
+        await trio.sleep(1)
+        await api.patch(CRONTABS.replace("crontabs", "bs/a"), {"metadata": {"finalizers": None}})
+        for _ in range(10):
+            await trio.sleep(0.5)
+            await slow.get("/version")
+        await api.get(f"{DEFINITIONS}/bs.stable.example.com", expect=404)
+
+
+async def test_an_established_definition_keeps_its_accepted_names(api: Api) -> None:
+    await establish(api)
+    await api.patch(f"{DEFINITIONS}/{NAME}/status", {"status": {"acceptedNames": None}}, expect=422)

@@ -37,6 +37,7 @@ def custom_resource_definitions() -> Strategy:
         default=_default_definition,
         validate=_validate_definition,
         validate_update=_validate_definition_update,
+        validates_status=True,
         warn=_warn_definition,
         generation=True,
         is_held=lambda definition: condition_status(definition, "Terminating") != "False",
@@ -85,7 +86,9 @@ def _check_definition(definition: Object) -> Iterator[Cause]:
     yield from _check_group(group, annotations_of(definition))
     if spec.get("scope") not in _SCOPES:
         yield Cause.unsupported("spec.scope", spec.get("scope", ""), _SCOPES)
-    yield from _check_names(names)
+    yield from _check_names(names, "spec.names")
+    if condition_status(definition, "Established") == "True":
+        yield from _check_names(definition["status"].get("acceptedNames") or {}, "status.acceptedNames")
     if sum(version["storage"] for version in versions) != 1:
         text = "must have exactly one version marked as storage version"
         yield Cause.invalid("spec.versions", [version.get("name") for version in versions], text)
@@ -116,17 +119,17 @@ def _check_group(group: str, annotations: Mapping[str, str]) -> Iterator[Cause]:
         yield Cause.required(f"metadata.annotations[{_APPROVAL}]", text)
 
 
-def _check_names(names: Object) -> Iterator[Cause]:
+def _check_names(names: Object, path: str) -> Iterator[Cause]:
     for field in ("plural", "singular", "kind", "listKind"):
         if name := names.get(field, ""):
-            yield from check_name(f"spec.names.{field}", name.lower(), "label-1035")
+            yield from check_name(f"{path}.{field}", name.lower(), "label-1035")
         else:
-            yield Cause.required(f"spec.names.{field}")
+            yield Cause.required(f"{path}.{field}")
     for field in ("shortNames", "categories"):
         for i, name in enumerate(names.get(field) or []):
-            yield from check_name(f"spec.names.{field}[{i}]", name, "label-1035")
+            yield from check_name(f"{path}.{field}[{i}]", name, "label-1035")
     if names.get("kind") == names.get("listKind"):
-        yield Cause.invalid("spec.names.listKind", names.get("listKind"), "kind and listKind may not be the same")
+        yield Cause.invalid(f"{path}.listKind", names.get("listKind"), "kind and listKind may not be the same")
 
 
 def _check_version(version: Object, path: str) -> Iterator[Cause]:
