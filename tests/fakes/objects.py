@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from base64 import b64encode
 from random import Random
 from typing import Any
 
@@ -65,6 +66,7 @@ PORTS = [{"name": "http", "containerPort": 80}]
 CONTAINER = {"name": "c", "image": "i", "ports": PORTS, "readinessProbe": PROBE, "resources": RESOURCES}
 TEMPLATE = deployment("d")["spec"]["template"]
 TASK = {"template": {"spec": {**TEMPLATE["spec"], "restartPolicy": "Never"}}}
+REQUEST = b64encode(b"-----BEGIN CERTIFICATE REQUEST-----\nYQ==\n-----END CERTIFICATE REQUEST-----\n").decode()
 MODES = ["ReadWriteOnce"]
 PATH = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}
 TARGET = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
@@ -111,7 +113,7 @@ VALID: dict[Kind, Object] = {
     CLUSTER_ROLE_BINDING: {"roleRef": {"kind": "ClusterRole", "name": "r"}, "subjects": SUBJECTS},
     MUTATING_WEBHOOK_CONFIGURATION: {"webhooks": [WEBHOOK]},
     VALIDATING_WEBHOOK_CONFIGURATION: {"webhooks": [WEBHOOK]},
-    CERTIFICATE_SIGNING_REQUEST: {"spec": {"request": "YQ==", "signerName": "example.com/a", "usages": ["any"]}},
+    CERTIFICATE_SIGNING_REQUEST: {"spec": {"request": REQUEST, "signerName": "example.com/a", "usages": ["any"]}},
     CSI_DRIVER: {"spec": {"tokenRequests": [{"audience": "a"}]}},
     CSI_NODE: {"spec": {"drivers": [{"name": "a", "nodeID": "b"}]}},
     CSI_STORAGE_CAPACITY: {"storageClassName": "a"},

@@ -55,7 +55,7 @@ class Decoder:
     def decode_applied(self, kind: Kind, config: Object) -> Object:
         """Return the configuration of an apply. Unknown fields are always an error. Raises ApiError (400)."""
         try:
-            obj, unknown = decode(kind, config)
+            obj, unknown = decode(kind, config, is_partial=True)
         except DecodingError as error:
             raise errors.bad_request(f"{_describe_applied(kind, config)}: {error}") from error
         if unknown:

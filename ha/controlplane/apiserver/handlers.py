@@ -217,9 +217,10 @@ class Handlers:
         def transform(old: Object) -> Object:
             now = timestamp(self._registry.wall_clock())
             try:
-                return apply(old, _copy(config), route.kind, applied.manager, force=applied.force, now=now)
+                new = apply(old, _copy(config), route.kind, applied.manager, force=applied.force, now=now)
             except PatchSyntaxError as error:
                 raise errors.bad_request(str(error)) from error
+            return decoder.decode(route.kind, new) if route.subresource else new
 
         while True:
             try:

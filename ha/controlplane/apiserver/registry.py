@@ -378,6 +378,7 @@ class Registry:
         _check_preconditions(strategy, new, old)
         _restore(new["metadata"], old["metadata"], _IMMUTABLE_METADATA)
         if part == "status":
+            new.setdefault("status", {})
             _restore(new, old, sorted((new.keys() | old.keys()) - {"status", "metadata"}))
         elif part == "main":
             if strategy.has_status:

@@ -4,6 +4,9 @@ A real server decodes JSON into a Go struct. So a field of the wrong type is an 
 field, and an unknown field is dropped. Components and Go clients rely on it: one object with a malformed quantity or
 time makes ``kubectl describe node`` fail. A quantity becomes a string in canonical form.
 
+Go also gives a missing field its zero value. No strategy validates a status, so there a missing required field becomes
+0, false or an empty string. Components and typed clients may then rely on ``type`` in every condition, for example.
+
 Nearly all objects pass a compiled validator and are used as they are, which takes a few microseconds. Only when it
 rejects an object, `decode` removes nulls and unknown fields, and finds the words for an error. The validator of a kind
 is compiled when it is first used.
@@ -58,6 +61,9 @@ _FORMATS: dict[str, Schema] = {
 _QUANTITY_RULE = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 _JSON_TYPES = {bool: "bool", str: "string", int: "number", float: "number", dict: "object", list: "array"}
 _GO_TYPES = {"boolean": "bool", "number": "float64", "object": "map[string]interface {}"}
+_ZEROS = {"boolean": False, "integer": 0, "string": ""}
+_IN_STATUS = "-in-status"
+"""Marks the copy of a definition that has required fields."""
 _BASE64 = re.compile(r"[A-Za-z0-9+/\r\n]*")
 
 
@@ -65,14 +71,14 @@ class DecodingError(Exception):
     """A field has the wrong type. The message is that of Go's decoder."""
 
 
-def decode(kind: Kind, value: Object) -> tuple[Object, list[str]]:
+def decode(kind: Kind, value: Object, *, is_partial: bool = False) -> tuple[Object, list[str]]:
     """Return the object without null fields and unknown fields, and the paths of the unknown ones.
 
-    The object may be the given one. Raises DecodingError.
+    The object may be the given one. `is_partial`: add no missing fields. Raises DecodingError.
     """
     if isinstance(kind, CustomKind):
         return _decode_custom(kind, value)
-    return _decode(definition_of(kind), value)
+    return _decode(definition_of(kind), value, is_partial=is_partial)
 
 
 def _decode_custom(kind: CustomKind, value: Object) -> tuple[Object, list[str]]:
@@ -83,7 +89,7 @@ def _decode_custom(kind: CustomKind, value: Object) -> tuple[Object, list[str]]:
     return obj, unknown + structural.prune(kind, obj)
 
 
-def _decode(definition: str, value: Object) -> tuple[Object, list[str]]:
+def _decode(definition: str, value: Object, *, is_partial: bool = False) -> tuple[Object, list[str]]:
     validator = _validator(definition)
     if validator.is_valid(value):
         return value, []
@@ -95,6 +101,11 @@ def _decode(definition: str, value: Object) -> tuple[Object, list[str]]:
     unknown: list[str] = []
     for error in sorted(validator.iter_errors(obj), key=_order):
         path = error.instance_path
+        if isinstance(error.kind, ValidationErrorKind.Required):
+            if not is_partial:
+                name = error.kind.property
+                _descend(obj, path)[name] = _ZEROS[_find_field(definition, [*path, name])[0]["type"]]
+            continue
         if isinstance(error.kind, ValidationErrorKind.AnyOf) and (quantity := canonical_quantity(str(error.instance))):
             _descend(obj, path[:-1])[path[-1]] = quantity
             continue
@@ -130,7 +141,8 @@ def _validator(name: str) -> jsonschema_rs.Draft4Validator:
     while todo:
         current = todo.pop()
         if current not in found:
-            found[current] = _SCALARS.get(current) or _strict(definitions()[current], todo)
+            plain = current.removesuffix(_IN_STATUS)
+            found[current] = _SCALARS.get(plain) or _strict(definitions()[plain], todo, in_status=plain != current)
     schema = {"$ref": REFERENCE + name, "definitions": found}
     return jsonschema_rs.Draft4Validator(
         schema,
@@ -140,19 +152,26 @@ def _validator(name: str) -> jsonschema_rs.Draft4Validator:
     )
 
 
-def _strict(schema: Schema, references: list[str]) -> Schema:
+def _strict(schema: Schema, references: list[str], *, in_status: bool) -> Schema:
     """Return a schema that allows neither null nor unknown fields. Add the definitions that it refers to."""
     match schema:
         case {"$ref": str(reference)}:
+            reference += _IN_STATUS if in_status else ""
             references.append(reference.removeprefix(REFERENCE))
             return {"$ref": reference}
         case {"properties": dict(members)}:
-            properties = {name: _strict(member, references) for name, member in members.items()}
-            return {"type": "object", "properties": properties, "additionalProperties": False}
+            is_root = "x-kubernetes-group-version-kind" in schema
+            properties = {
+                name: _strict(member, references, in_status=in_status or (is_root and name == "status"))
+                for name, member in members.items()
+            }
+            required = [name for name in schema.get("required", ()) if members[name].get("type") in _ZEROS]
+            strict = {"type": "object", "properties": properties, "additionalProperties": False}
+            return {**strict, "required": required} if in_status and required else strict
         case {"additionalProperties": dict(values)}:
-            return {"type": "object", "additionalProperties": _strict(values, references)}
+            return {"type": "object", "additionalProperties": _strict(values, references, in_status=in_status)}
         case {"items": dict(items)}:
-            return {"type": "array", "items": _strict(items, references)}
+            return {"type": "array", "items": _strict(items, references, in_status=in_status)}
     return _FORMATS.get(schema.get("format", "")) or {name: schema[name] for name in ("type",) if name in schema}
 
 
@@ -165,8 +184,8 @@ def is_base64(text: str) -> bool:
     return True
 
 
-def _explain(definition: str, path: Sequence[str | int], value: object) -> str:
-    """Return the message of Go's decoder for a value that does not match its schema."""
+def _find_field(definition: str, path: Sequence[str | int]) -> tuple[Schema, str]:
+    """Return the schema of a field, and its name in the messages of Go's decoder."""
     struct, fields = "", []
     schema: Schema = {"$ref": REFERENCE + definition}
     for step in path:
@@ -179,6 +198,12 @@ def _explain(definition: str, path: Sequence[str | int], value: object) -> str:
             schema = holder["properties"][step]
         else:
             schema = holder["additionalProperties"]
+    return schema, f"{struct}.{'.'.join(fields)}"
+
+
+def _explain(definition: str, path: Sequence[str | int], value: object) -> str:
+    """Return the message of Go's decoder for a value that does not match its schema."""
+    schema, field = _find_field(definition, path)
     target, found = reference_of(schema), _json_type(value)
     if target == QUANTITY:
         return _QUANTITY_RULE
@@ -192,7 +217,7 @@ def _explain(definition: str, path: Sequence[str | int], value: object) -> str:
     type_ = _go_type(schema)
     if found == "number" and type_.startswith("int"):
         found = f"number {value}"
-    return f"json: cannot unmarshal {found} into Go struct field {struct}.{'.'.join(fields)} of type {type_}"
+    return f"json: cannot unmarshal {found} into Go struct field {field} of type {type_}"
 
 
 def _json_type(value: object) -> str:

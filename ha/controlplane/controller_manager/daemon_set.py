@@ -19,7 +19,7 @@ from ha.controlplane.controller_manager.rollout import resolve
 from ha.controlplane.manager import Key
 from ha.kube.conditions import condition_status
 from ha.kube.kinds import CONTROLLER_REVISION, DAEMON_SET, NODE, POD, Kind, Object
-from ha.kube.meta import is_deleting, labels_of, object_key, uid_of
+from ha.kube.meta import is_deleting, labels_of, name_of, object_key, uid_of
 from ha.kube.node_affinity import accepts_node, require_node, required_node
 from ha.kube.taints import NOT_READY, UNREACHABLE, UNSCHEDULABLE, find_untolerated_taint
 
@@ -59,7 +59,7 @@ class DaemonSetController(RevisionedController):
         settled = not deleted and not self._expectations.missing(uid_of(owner), names_of(pods))
         nodes = self._place(owner, pods)
         revision = await self._update_revision(owner)
-        digest = revision["metadata"]["labels"][HASH]
+        digest = name_of(revision).rpartition("-")[2]
         min_ready_s = float(owner["spec"].get("minReadySeconds") or 0)
         waits = {uid_of(p): available_in_s(p, min_ready_s, self._host.wall_clock()) for p in pods}
         available = {uid for uid, wait_s in waits.items() if wait_s == 0}

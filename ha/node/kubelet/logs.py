@@ -14,6 +14,8 @@ from ha.kube.meta import timestamp
 
 _POLL_S = 0.2
 """How often a follower looks for new lines."""
+_NUMBER_MAX = 2**36
+"""Larger counts and times would overflow a `deque` or a `datetime`."""
 _STREAMS = (b"stdout F ", b"stderr F ")
 
 
@@ -33,9 +35,9 @@ def parse_log_options(query: Mapping[str, str], now_s: float) -> LogOptions:
     """Raises ValueError."""
     since = query.get("sinceTime", "")
     if since:
-        since = timestamp(datetime.fromisoformat(since).timestamp())
+        since = timestamp(min(max(0, datetime.fromisoformat(since).timestamp()), _NUMBER_MAX))
     elif seconds := query.get("sinceSeconds"):
-        since = timestamp(now_s - _positive(seconds))
+        since = timestamp(max(0, now_s - _positive(seconds)))
     return LogOptions(
         follow=query.get("follow") in ("true", "True", "1"),
         timestamps=query.get("timestamps") in ("true", "True", "1"),
@@ -49,7 +51,7 @@ def _positive(text: str) -> int:
     number = int(text)
     if number < 0:
         raise ValueError(f"{number} is negative")
-    return number
+    return min(number, _NUMBER_MAX)
 
 
 def render(data: bytes, options: LogOptions, *, is_component: bool) -> Iterator[bytes]:

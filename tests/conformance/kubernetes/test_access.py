@@ -15,6 +15,7 @@ from ha.kube.kinds import (
     Object,
 )
 from tests.fakes.apiserver import CONFIGMAPS, DEPLOYMENTS, PODS, Api, api_server, configmap, deployment, pod
+from tests.fakes.objects import REQUEST
 from tests.fakes.world import FakeWorld
 
 REVIEWS = "/apis/authorization.k8s.io/v1"
@@ -226,7 +227,7 @@ async def test_a_user_grants_only_what_it_holds(api: Api) -> None:
 async def test_a_signing_request_names_its_user_and_needs_an_approver_and_a_signer(api: Api) -> None:
     kind = CERTIFICATE_SIGNING_REQUEST
     ann = await grant(api, rule("create", kind.plural, kind.group), rule("patch", "*/approval", kind.group))
-    spec = {"request": "YQ==", "usages": ["client auth"], "signerName": "example.com/a", "username": "bob"}
+    spec = {"request": REQUEST, "usages": ["client auth"], "signerName": "example.com/a", "username": "bob"}
     assert (await ann.post(kind.path(), named("a", spec=spec)))["spec"]["username"] == "ann"
     approval = {"status": {"conditions": [{"type": "Approved", "status": "True"}]}}
     await ann.patch(kind.path(None, "a", "approval"), approval, expect=403)

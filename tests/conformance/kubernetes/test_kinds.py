@@ -8,11 +8,15 @@ from ha.kube.jsonpath import JsonPath
 from ha.kube.kinds import (
     CERTIFICATE_SIGNING_REQUEST,
     CLUSTER_ROLE_BINDING,
+    CONTROLLER_REVISION,
+    CRON_JOB,
+    ENDPOINT_SLICE,
     EVENT,
     EVENT_V1,
     HORIZONTAL_POD_AUTOSCALER,
     HORIZONTAL_POD_AUTOSCALER_V1,
     INGRESS,
+    JOB,
     LIMIT_RANGE,
     MUTATING_WEBHOOK_CONFIGURATION,
     NAMESPACE,
@@ -54,6 +58,8 @@ async def test_every_kind_is_stored_and_printed(api: Api, kind: Kind) -> None:
     [
         (PERSISTENT_VOLUME, ".spec.persistentVolumeReclaimPolicy", "Retain"),
         (PERSISTENT_VOLUME_CLAIM, ".status.phase", "Pending"),
+        (CONTROLLER_REVISION, ".revision", 0),
+        (ENDPOINT_SLICE, ".ports[0].name", ""),
         (STORAGE_CLASS, ".volumeBindingMode", "Immediate"),
         (NETWORK_POLICY, ".spec.policyTypes", ["Ingress"]),
         (NETWORK_POLICY, ".spec.ingress[0].ports[0].protocol", "TCP"),
@@ -80,6 +86,7 @@ async def test_missing_fields_get_their_default(api: Api, kind: Kind, path: str,
         (PERSISTENT_VOLUME_CLAIM, {"spec": {"accessModes": ["Any"]}}, "spec.accessModes"),
         (STORAGE_CLASS, {}, "provisioner"),
         (SECRET, {"type": "kubernetes.io/basic-auth"}, "data[username]"),
+        (POD, {"spec": {"ephemeralContainers": [{}]}}, "spec.ephemeralContainers"),
         (POD, {"spec": {"dnsPolicy": "None"}}, "spec.dnsConfig"),
         (
             POD,
@@ -112,6 +119,7 @@ async def test_missing_fields_get_their_default(api: Api, kind: Kind, path: str,
         ),
         (HORIZONTAL_POD_AUTOSCALER, {"spec": {"maxReplicas": 0, "scaleTargetRef": TARGET}}, "spec.maxReplicas"),
         (CERTIFICATE_SIGNING_REQUEST, {"spec": {"request": "YQ==", "usages": ["any"]}}, "spec.signerName"),
+        (CERTIFICATE_SIGNING_REQUEST, {"spec": {"request": "YQ==", "usages": ["any"]}}, "spec.request"),
     ],
 )
 async def test_invalid_fields_are_rejected(api: Api, kind: Kind, body: dict[str, Any], field: str) -> None:
@@ -182,3 +190,14 @@ async def test_the_deadline_of_a_pod_can_only_be_shortened(api: Api) -> None:
     await api.post(POD.path("default"), valid(POD))
     for deadline_s, status in ((9, 200), (8, 200), (9, 422)):
         await api.patch(POD.path("default", "a"), {"spec": {"activeDeadlineSeconds": deadline_s}}, expect=status)
+
+
+async def test_required_fields_of_a_status_get_their_zero_value(api: Api) -> None:
+    await api.post(NODE.path(), valid(NODE))
+    node = await api.patch(NODE.path(None, "a", "status"), {"status": {"addresses": [{"address": "b"}]}})
+    assert node["status"]["addresses"] == [{"address": "b", "type": ""}]
+
+
+@pytest.mark.parametrize("kind", [CRON_JOB, JOB], ids=lambda kind: kind.kind)
+async def test_an_object_needs_a_name(api: Api, kind: Kind) -> None:
+    await api.post(kind.path("default"), {**valid(kind), "metadata": {}}, expect=422)

@@ -59,7 +59,7 @@ def test_invalid_request_fails(kubectl: Client, name: str) -> None:
     cases = {
         f"{name}-master": (_pem("CN=ann,O=system:masters"), "client auth"),
         f"{name}-server": (_pem("CN=ann"), "server auth"),
-        f"{name}-garbage": (b"garbage", "client auth"),
+        f"{name}-garbage": (b"-----BEGIN CERTIFICATE REQUEST-----\ngarbage", "client auth"),
     }
     for each, (pem, usage) in cases.items():
         _request(kubectl, each, pem, usage)

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from collections import Counter
 from functools import partial
+from random import Random
 
 import pytest
 import trio
 
 from ha.controlplane import controller_manager, scheduler
+from ha.kube.kinds import Kind, Object
+from ha.kube.schemas import schema_of
 from ha.node import proxy
-from tests.fakes.objects import STORED, draw_object
+from tests.fakes.apiserver import Api
+from tests.fakes.objects import STORED, draw, draw_object, vary
 from tests.simulation.controlplane.cluster import Cluster
 
-OBJECTS_PER_KIND = 15
+OBJECTS_PER_KIND = 8
 
 
 @pytest.mark.parametrize("seed", range(2))
@@ -38,4 +42,19 @@ async def test_components_survive_random_objects(cluster: Cluster, seed: int) ->
             statuses[response.status] += 1
     assert statuses.keys() <= {201, 403, 409, 422}  # 403: a quota; 409: a controller has created its Endpoints first
     assert statuses[201] > 3 * OBJECTS_PER_KIND
-    await trio.sleep(120)
+    await trio.sleep(30)
+    random = Random(seed)
+    for kind in STORED:
+        for obj in (await cluster.api.get(kind.path("default")))["items"][:OBJECTS_PER_KIND]:
+            await _change(cluster.api, kind, obj, random)
+    await trio.sleep(60)
+
+
+async def _change(api: Api, kind: Kind, obj: Object, random: Random) -> None:
+    """Replace the status of an object, or change some of its other fields."""
+    path, members = kind.path("default", obj["metadata"]["name"]), schema_of(kind)["properties"]
+    if "status" in kind.subresources and random.random() < 0.5:
+        response = await api.request("PUT", f"{path}/status", {**obj, "status": draw(members["status"], random, 2)})
+    else:
+        response = await api.request("PUT", path, vary(obj, {"properties": members}, random))
+    assert response.status < 500, response

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from base64 import b64decode
 from collections.abc import Iterator, Sequence
 from functools import partial
 
@@ -20,6 +22,7 @@ from ha.kube.kinds import (
 from ha.kube.selectors import SelectorError, from_label_selector
 
 _GROUP = "rbac.authorization.k8s.io"
+_REQUEST_PEM = re.compile(rb"^-----BEGIN CERTIFICATE REQUEST-----", re.MULTILINE)
 _SUBJECTS = ("ServiceAccount", "User", "Group")
 
 
@@ -149,6 +152,8 @@ def _prepare_request(request: Object) -> None:
 def _validate_request(request: Object) -> list[Cause]:
     spec = request["spec"]
     causes = [Cause.required(f"spec.{field}") for field in ("request", "usages") if not spec.get(field)]
+    if spec.get("request") and not _REQUEST_PEM.search(b64decode(spec["request"])):
+        causes.append(Cause.invalid("spec.request", "", "PEM block type must be CERTIFICATE REQUEST"))
     signer = spec.get("signerName", "")
     if "/" not in signer:
         text = "must be a fully qualified domain and path of the form 'example.com/signer-name'"

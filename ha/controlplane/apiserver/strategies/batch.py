@@ -66,7 +66,7 @@ def _default_cron_job(cron_job: Object) -> None:
 
 
 def _validate_cron_job(cron_job: Object) -> list[Cause]:
-    spec, name = cron_job["spec"], cron_job["metadata"]["name"]
+    spec, name = cron_job["spec"], cron_job["metadata"].get("name", "")
     limits = ("failedJobsHistoryLimit", "startingDeadlineSeconds", "successfulJobsHistoryLimit")
     causes = check_not_negative(spec, *limits)
     if len(name) > _CRON_JOB_NAME_MAX:
@@ -114,7 +114,7 @@ def _default_job(job: Object) -> None:
     spec.setdefault("podReplacementPolicy", "Failed" if "podFailurePolicy" in spec else "TerminatingOrFailed")
     if spec.get("manualSelector") or spec.get("template") is None:
         return
-    names = {"batch.kubernetes.io/job-name": meta["name"], "job-name": meta["name"]}
+    names = dict.fromkeys(("batch.kubernetes.io/job-name", "job-name"), meta.get("name", ""))
     uids = {_UID_LABEL: meta["uid"], "controller-uid": meta["uid"]}
     template_meta = spec["template"].setdefault("metadata", {})
     template_meta["labels"] = {**(template_meta.get("labels") or {}), **names, **uids}

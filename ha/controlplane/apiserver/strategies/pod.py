@@ -9,6 +9,7 @@ from ha.controlplane.apiserver.access.pods import keep_credentials
 from ha.controlplane.apiserver.messages import omit_empty
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_name
+from ha.kube import errors
 from ha.kube.errors import Cause
 from ha.kube.kinds import POD, Object
 from ha.kube.quantity import parse_quantity
@@ -19,6 +20,7 @@ _PROBE_DEFAULTS = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold":
 _DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 _PROTOCOLS = ("SCTP", "TCP", "UDP")
 _PORT_NAME_MAX = 15
+_EPHEMERAL = "spec.ephemeralContainers"
 _GATED = {
     "type": "PodScheduled",
     "status": "False",
@@ -62,6 +64,9 @@ def pods(eviction_toleration_s: float) -> Strategy:
         spec.setdefault("enableServiceLinks", True)
 
     def prepare(pod: Object) -> None:
+        if (pod.get("spec") or {}).get("ephemeralContainers"):
+            text = "cannot be set on create; use the ephemeralcontainers updateContainers subresource instead"
+            raise errors.invalid(POD, pod["metadata"].get("name", ""), [Cause.forbidden(_EPHEMERAL, text)])
         pod["status"] = {"phase": "Pending", "qosClass": qos_class(pod.get("spec") or {})}
         _tolerate_unready_nodes(pod.setdefault("spec", {}), seconds)
         if pod["spec"].get("schedulingGates"):
@@ -279,7 +284,7 @@ def check_ephemeral_containers(added: list[Object], spec: Object) -> list[Cause]
     for i, container in enumerate(added):
         omit_empty("EphemeralContainer", container)
         _default_container(container)
-        causes += _check_container(container, f"spec.ephemeralContainers[{i}]", names)
+        causes += _check_container(container, f"{_EPHEMERAL}[{i}]", names)
     return causes
 
 

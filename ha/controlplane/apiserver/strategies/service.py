@@ -255,10 +255,17 @@ def _validate_endpoints(obj: Object) -> list[Cause]:
 def endpoint_slices() -> Strategy:
     return Strategy(
         kind=ENDPOINT_SLICE,
+        default=_default_endpoint_slice,
         validate=_validate_endpoint_slice,
         validate_update=_validate_endpoint_slice_update,
         generation=True,
     )
+
+
+def _default_endpoint_slice(obj: Object) -> None:
+    for port in obj.get("ports") or []:
+        port.setdefault("name", "")
+        port.setdefault("protocol", "TCP")
 
 
 def _validate_endpoint_slice(obj: Object) -> list[Cause]:

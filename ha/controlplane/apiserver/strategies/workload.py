@@ -114,9 +114,8 @@ def pod_templates() -> Strategy:
 def controller_revisions() -> Strategy:
     return Strategy(
         kind=CONTROLLER_REVISION,
-        validate=lambda obj: (
-            [] if obj.get("revision", 0) >= 0 else [Cause.invalid("revision", obj["revision"], _NEGATIVE)]
-        ),
+        default=lambda obj: obj.setdefault("revision", 0),
+        validate=lambda obj: [] if obj["revision"] >= 0 else [Cause.invalid("revision", obj["revision"], _NEGATIVE)],
         validate_update=lambda new, old: (
             [] if new.get("data") == old.get("data") else [Cause.invalid("data", "", "field is immutable")]
         ),

@@ -60,3 +60,10 @@ async def test_log_of_a_finished_container_ends_there(autojump_clock: object) ->
 def test_invalid_options_are_rejected(query: dict[str, str]) -> None:
     with pytest.raises(ValueError, match=r".+"):
         parse_log_options(query, now_s=0)
+
+
+@pytest.mark.parametrize(
+    "query", [{"sinceSeconds": "9" * 17, "tailLines": "9" * 20}, {"sinceTime": "0001-01-01T00:00Z"}]
+)
+async def test_extreme_options_select_the_whole_log(query: dict[str, str]) -> None:
+    assert await shown(parse_log_options(query, 1e9)) == await shown(LogOptions())
