@@ -5,6 +5,7 @@
     applying, ownership                                     server-side apply
     registry, deletion, eviction                            writes
     admission, limiting, priority, quota, validation        what may be written
+    pod_security                                            the Pod Security Standards
     reading, watching, list_options                         reads
     representation, printers, cells                         objects as tables or metadata
     protobuf, messages                                      request bodies in protobuf

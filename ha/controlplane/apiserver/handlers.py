@@ -32,6 +32,7 @@ from ha.controlplane.apiserver.negotiation import (
 from ha.controlplane.apiserver.node_proxy import NodeProxy
 from ha.controlplane.apiserver.ownership import Manager, apply
 from ha.controlplane.apiserver.patching import parse_patch
+from ha.controlplane.apiserver.pod_security import ENFORCE
 from ha.controlplane.apiserver.proxying import Proxy
 from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.registry import Part, Registry, Transform, WriteResult
@@ -52,8 +53,8 @@ from ha.controlplane.apiserver.watching import Watches
 from ha.http import Request, Response, StreamingResponse, Tunnel
 from ha.kube import errors
 from ha.kube.errors import ApiError
-from ha.kube.kinds import BINDING, TOKEN_REQUEST, Kind, Object
-from ha.kube.meta import timestamp
+from ha.kube.kinds import BINDING, NAMESPACE, TOKEN_REQUEST, Kind, Object
+from ha.kube.meta import labels_of, timestamp
 from ha.kube.patch import PatchSyntaxError
 from ha.world import Credentials, Network, with_tls
 
@@ -266,7 +267,8 @@ class Handlers:
         assert route.name is not None, "an update has a name"
         part: Part = "status" if route.subresource in {"approval", "status"} else "main"
         if route.subresource == "ephemeralcontainers":
-            part, transform = "all", update_ephemeral_containers(transform, route.name)
+            level = labels_of(await self._reader.read(NAMESPACE, None, str(route.namespace))).get(ENFORCE, "")
+            part, transform = "all", update_ephemeral_containers(transform, route.name, level)
         result = await self._registry.update(
             strategy,
             route.namespace,

@@ -29,6 +29,7 @@ from ha.controlplane.apiserver.admission import check_images, check_mirror_updat
 from ha.controlplane.apiserver.cache import WatchCache
 from ha.controlplane.apiserver.limiting import LIMITED, apply_limits
 from ha.controlplane.apiserver.ownership import Manager, restore_times, track_creation, track_update
+from ha.controlplane.apiserver.pod_security import ENFORCE, check_pod_security
 from ha.controlplane.apiserver.priority import SYSTEM_CLASSES, check_default_class, set_priority
 from ha.controlplane.apiserver.quota import Quotas
 from ha.controlplane.apiserver.store import Check, LeasePool, Store, Stored, Write
@@ -52,7 +53,7 @@ from ha.kube.kinds import (
     Kind,
     Object,
 )
-from ha.kube.meta import annotations_of, has_passive_ownership, object_key, timestamp
+from ha.kube.meta import annotations_of, has_passive_ownership, is_deleting, labels_of, object_key, timestamp
 from ha.world import Random
 
 Transform: TypeAlias = Callable[[Object], Object]
@@ -155,7 +156,7 @@ class Registry:
             raise errors.bad_request("resourceVersion should not be set on objects to be created")
         if generate := not meta.get("name") and bool(meta.get("generateName")):
             meta["name"] = self._generate_name(meta["generateName"])
-        await self._check_namespace(strategy, namespace, meta.get("name", ""))
+        namespace_labels = await self._check_namespace(strategy, namespace, meta.get("name", ""))
         meta.update(self.new_metadata())
         for field in ("deletionTimestamp", "deletionGracePeriodSeconds", "generation"):
             meta.pop(field, None)
@@ -168,6 +169,8 @@ class Registry:
         causes = check_metadata(obj, strategy.name_rule) + strategy.validate(obj) + check_images(obj)
         _require_valid(strategy, obj, causes)
         self._admit(strategy, obj, admit)
+        if strategy.kind is POD:
+            check_pod_security(obj, namespace_labels.get(ENFORCE, ""))
         if manager is not None:
             obj = track_creation(obj, strategy.kind, manager, timestamp(self.wall_clock()))
         await self._add_credentials(strategy, obj)
@@ -420,16 +423,17 @@ class Registry:
                 return Stored(key, entry.raw, entry.revision), True
         return await self.store.get(key), False
 
-    async def _check_namespace(self, strategy: Strategy, namespace: str | None, name: str) -> None:
-        """Require that the namespace exists and is not terminating. Upstream: the NamespaceLifecycle plugin."""
+    async def _check_namespace(self, strategy: Strategy, namespace: str | None, name: str) -> Mapping[str, str]:
+        """Return the labels of the namespace. It must exist and not be terminating, as in NamespaceLifecycle."""
         if not strategy.kind.namespaced:
-            return
+            return {}
         assert namespace is not None, "the route of a namespaced kind has a namespace"
         namespaces = self.strategies[NAMESPACE]
         stored, _ = await self.find(namespaces, NAMESPACE.key(None, namespace))
         if stored is None:
             raise errors.not_found(NAMESPACE, namespace)
-        if namespaces.codec.decode(stored.value, stored.revision)["metadata"].get("deletionTimestamp"):
+        found = namespaces.codec.decode(stored.value, stored.revision)
+        if is_deleting(found):
             cause = {
                 "reason": "NamespaceTerminating",
                 "message": f"namespace {namespace} is being terminated",
@@ -437,6 +441,7 @@ class Registry:
             }
             why = f"unable to create new content in namespace {namespace} because it is being terminated"
             raise errors.forbidden(strategy.kind, name, why, [cause])
+        return labels_of(found)
 
     async def _lease(self, strategy: Strategy) -> int:
         return await self._leases.get(strategy.ttl_s) if strategy.ttl_s else 0

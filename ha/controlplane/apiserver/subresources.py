@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 from typing import Any
 
+from ha.controlplane.apiserver.pod_security import check_pod_security
 from ha.controlplane.apiserver.registry import Registry, Transform, WriteResult
 from ha.controlplane.apiserver.strategies.pod import check_ephemeral_containers
 from ha.controlplane.apiserver.strategy import ScalePaths
@@ -60,7 +61,7 @@ def _mark_scheduled(pod: Object, now: str) -> None:
     status["conditions"] = conditions
 
 
-def update_ephemeral_containers(transform_pod: Transform, name: str) -> Transform:
+def update_ephemeral_containers(transform_pod: Transform, name: str, security_level: str) -> Transform:
     """Return the update for ``pods/ephemeralcontainers``, which only adds ephemeral containers."""
 
     def transform(pod: Object) -> Object:
@@ -75,6 +76,7 @@ def update_ephemeral_containers(transform_pod: Transform, name: str) -> Transfor
         if causes:
             raise errors.invalid(POD, name, causes)
         pod["spec"]["ephemeralContainers"] = wanted
+        check_pod_security(pod, security_level)
         _copy_preconditions(new.get("metadata") or {}, pod)
         return pod
 

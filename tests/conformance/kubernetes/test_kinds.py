@@ -167,7 +167,7 @@ async def test_what_the_cluster_does_not_enforce_causes_a_warning(api: Api) -> N
     response = await api.request("POST", kind.path(), valid(kind))
     assert response.status == 201
     assert "webhook" in response.headers["warning"]
-    meta = {"name": "a", "labels": {"pod-security.kubernetes.io/enforce": "baseline"}}
+    meta = {"name": "a", "labels": {"pod-security.kubernetes.io/warn": "baseline"}}
     assert "Pod Security" in (await api.request("POST", NAMESPACE.path(), {"metadata": meta})).headers["warning"]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ha.controlplane.apiserver.conversion import event_to_core
+from ha.controlplane.apiserver.pod_security import ENFORCE, LEVELS
 from ha.controlplane.apiserver.strategies.pod import TAINT_EFFECTS
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_labels
@@ -23,6 +24,7 @@ def namespaces() -> Strategy:
         prepare_for_create=_prepare_namespace,
         default=_default_namespace,
         prepare_for_update=_keep_namespace_spec,
+        validate=_validate_namespace,
         warn=_warn_of_pod_security,
         fields=_namespace_fields,
         field_names=frozenset({"name", "status.phase"}),
@@ -45,9 +47,15 @@ def _default_namespace(namespace: Object) -> None:
         meta["labels"] = {**(meta.get("labels") or {}), "kubernetes.io/metadata.name": name}
 
 
+def _validate_namespace(namespace: Object) -> list[Cause]:
+    level = labels_of(namespace).get(ENFORCE, LEVELS[0])
+    return [] if level in LEVELS else [Cause.unsupported(f"metadata.labels[{ENFORCE}]", level, LEVELS)]
+
+
 def _warn_of_pod_security(namespace: Object) -> list[str]:
-    level = labels_of(namespace).get("pod-security.kubernetes.io/enforce", "privileged")
-    return [] if level == "privileged" else ["this cluster does not enforce the Pod Security Standards"]
+    labels = (f"pod-security.kubernetes.io/{mode}" for mode in ("audit", "warn"))
+    ignored = [label for label in labels if labels_of(namespace).get(label, LEVELS[0]) != LEVELS[0]]
+    return [f"this cluster ignores the Pod Security label {label}" for label in ignored]
 
 
 def _mark_namespace_deleted(namespace: Object) -> None:
