@@ -217,9 +217,9 @@ API_SERVICE = Kind(
     "APIService",
     "apiservices",
     False,
+    subresources=("status",),
     categories=("api-extensions",),
-    storable=False,
-    computed=True,
+    registry="apiregistration.k8s.io/apiservices",
 )
 SELF_SUBJECT_ACCESS_REVIEW = Kind(
     "authorization.k8s.io", "v1", "SelfSubjectAccessReview", "selfsubjectaccessreviews", False, storable=False
@@ -273,6 +273,7 @@ PASSIVE_KINDS = (
     PRIORITY_LEVEL,
     ADMISSION_POLICY,
     ADMISSION_POLICY_BINDING,
+    API_SERVICE,
 )
 """No controller acts on these kinds. The garbage collector watches them only on demand."""
 PASSIVE_OWNERSHIP = ("kube-system", "garbage-collector-all-kinds")
@@ -311,7 +312,6 @@ KINDS: tuple[Kind, ...] = (
     HORIZONTAL_POD_AUTOSCALER_V1,
     CERTIFICATE_SIGNING_REQUEST,
     COMPONENT_STATUS,
-    API_SERVICE,
     SELF_SUBJECT_ACCESS_REVIEW,
     SUBJECT_ACCESS_REVIEW,
     LOCAL_SUBJECT_ACCESS_REVIEW,

@@ -9,6 +9,7 @@ from typing import Any
 from ha.kube.kinds import (
     ADMISSION_POLICY,
     ADMISSION_POLICY_BINDING,
+    API_SERVICE,
     CERTIFICATE_SIGNING_REQUEST,
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,
@@ -114,6 +115,7 @@ VALID: dict[Kind, Object] = {
     MUTATING_WEBHOOK_CONFIGURATION: {"webhooks": [WEBHOOK]},
     VALIDATING_WEBHOOK_CONFIGURATION: {"webhooks": [WEBHOOK]},
     CERTIFICATE_SIGNING_REQUEST: {"spec": {"request": REQUEST, "signerName": "example.com/a", "usages": ["any"]}},
+    API_SERVICE: {"spec": {"group": "a.io", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}},
     CSI_DRIVER: {"spec": {"tokenRequests": [{"audience": "a"}]}},
     CSI_NODE: {"spec": {"drivers": [{"name": "a", "nodeID": "b"}]}},
     CSI_STORAGE_CAPACITY: {"storageClassName": "a"},

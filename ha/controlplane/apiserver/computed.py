@@ -1,7 +1,9 @@
 """Objects that the server computes when a client reads them: ComponentStatuses, APIServices, and resource usage.
 
 A component counts as healthy while its active instance renews its Lease. Upstream requests the health of the instance
-on the same machine. This server serves all groups itself, so every APIService is available.
+on the same machine.
+
+Each served group has a local APIService, which is read-only. Lists also contain the APIServices that clients store.
 """
 
 from __future__ import annotations
@@ -12,6 +14,7 @@ import orjson
 
 from ha.controlplane.apiserver.codec import codec_of
 from ha.controlplane.apiserver.health import Health
+from ha.controlplane.apiserver.list_options import ListOptions, parse_list_options, parse_selection
 from ha.controlplane.apiserver.negotiation import json_response, negotiate
 from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.registry import Registry
@@ -22,7 +25,7 @@ from ha.http import Request, Response
 from ha.kube import errors
 from ha.kube.errors import ApiError
 from ha.kube.kinds import API_SERVICE, COMPONENT_STATUS, LEASE, NAMESPACE, Kind, Object
-from ha.kube.meta import parse_time
+from ha.kube.meta import labels_of, name_of, parse_time
 from ha.world import Dialler
 
 _COMPONENTS = {"controller-manager": "kube-controller-manager", "scheduler": "kube-scheduler"}
@@ -38,16 +41,17 @@ class ComputedObjects:
         """Raises ApiError."""
         if verb == "WATCH":
             raise errors.method_not_allowed()
+        metadata: Object = {}
         if route.kind == COMPONENT_STATUS:
             items = await self._component_statuses()
         elif route.kind == API_SERVICE:
-            items = await self._api_services()
+            items, metadata = await self._api_services(request)
         else:
             items = await self._resource_metrics.measure(route, request.query)
         form = negotiate(request, is_list=route.name is None)
         representation = make_representation(form, codec_of(route.kind), self._registry.wall_clock)
         if route.name is None:
-            return json_response(request, orjson.dumps(representation.convert_list(items, {})))
+            return json_response(request, orjson.dumps(representation.convert_list(items, metadata)))
         item = next((item for item in items if item["metadata"]["name"] == route.name), None)
         if item is None:
             raise errors.not_found(route.kind, route.name)
@@ -68,9 +72,21 @@ class ComputedObjects:
         age_s = self._registry.wall_clock() - parse_time(spec.get("renewTime") or "1970-01-01T00:00:00Z")
         return "" if age_s <= spec.get("leaseDurationSeconds", 0) else f"no active instance for {age_s:.0f} s"
 
-    async def _api_services(self) -> list[Object]:
+    async def _api_services(self, request: Request) -> tuple[list[Object], Object]:
+        """Return the selected APIServices on one page, and the metadata of their list."""
+        strategy = self._registry.strategies[API_SERVICE]
+        selection = parse_selection(strategy, None, parse_list_options(request.query))
         created = (await self._reader.read(NAMESPACE, None, "kube-system"))["metadata"]["creationTimestamp"]
-        return _api_services([*self._registry.strategies, API_SERVICE], created)
+        stored = await self._reader.list(strategy, None, ListOptions())
+        services = {name_of(service): service for service in _local_services(self._registry.strategies, created)}
+        services |= {entry.path: strategy.codec.decode(entry.raw, entry.revision) for entry in stored.entries}
+        selected = [
+            service
+            for _, service in sorted(services.items())
+            if selection.labels.matches(labels_of(service))
+            and selection.fields.matches(strategy.selectable_fields(service))
+        ]
+        return selected, stored.metadata
 
 
 def _component_status(name: str, failure: str) -> Object:
@@ -79,7 +95,7 @@ def _component_status(name: str, failure: str) -> Object:
     return {"metadata": {"name": name}, "conditions": [unhealthy if failure else healthy]}
 
 
-def _api_services(kinds: Iterable[Kind], created: str) -> list[Object]:
+def _local_services(kinds: Iterable[Kind], created: str) -> list[Object]:
     """Return an APIService for each group and version."""
     condition = {
         "type": "Available",

@@ -53,7 +53,7 @@ from ha.controlplane.apiserver.watching import Watches
 from ha.http import Request, Response, StreamingResponse, Tunnel
 from ha.kube import errors
 from ha.kube.errors import ApiError
-from ha.kube.kinds import BINDING, NAMESPACE, TOKEN_REQUEST, Kind, Object
+from ha.kube.kinds import API_SERVICE, BINDING, NAMESPACE, TOKEN_REQUEST, Kind, Object
 from ha.kube.meta import labels_of, timestamp
 from ha.kube.patch import PatchSyntaxError
 from ha.world import Credentials, Network, with_tls
@@ -100,7 +100,7 @@ class Handlers:
             return await self._node_proxy.connect(request, route)
         if route.subresource == "proxy":
             return await self._proxy.forward(request, route)
-        if route.kind.computed:
+        if route.kind.computed or (route.kind is API_SERVICE and verb in ("GET", "LIST")):
             return await self._computed.respond(request, route, verb)
         if route.kind == BINDING:
             return await self._post_binding(request, route)

@@ -154,3 +154,8 @@ def custom_cell(type_: str, path: JsonPath) -> CellFunction:
         return None
 
     return cell
+
+
+def backing_service(api_service: Object, _now_s: float) -> str:
+    service = api_service["spec"].get("service")
+    return f"{service.get('namespace', '')}/{service.get('name', '')}" if service else "Local"

@@ -424,7 +424,7 @@ COLUMNS: Mapping[Kind, tuple[Column, ...]] = {
     ),
     kinds.API_SERVICE: (
         _NAME,
-        Column("Service", "The Service of an aggregated API server", lambda _service, _now_s: "Local"),
+        Column("Service", "The Service of an aggregated API server", policy_cells.backing_service),
         Column("Available", "Whether requests succeed", lambda service, _: condition_status(service, "Available")),
         _AGE,
     ),

@@ -168,9 +168,7 @@ class Registry:
         strategy.default(obj)
         causes = check_metadata(obj, strategy.name_rule) + strategy.validate(obj) + check_images(obj)
         _require_valid(strategy, obj, causes)
-        self._admit(strategy, obj, admit)
-        if strategy.kind is POD:
-            check_pod_security(obj, namespace_labels.get(ENFORCE, ""))
+        self._admit(strategy, obj, admit, namespace_labels.get(ENFORCE, ""))
         if manager is not None:
             obj = track_creation(obj, strategy.kind, manager, timestamp(self.wall_clock()))
         await self._add_credentials(strategy, obj)
@@ -230,10 +228,12 @@ class Registry:
         stored = [Stored(RESOURCE_QUOTA.prefix + entry.path, entry.raw, entry.revision) for entry in entries]
         return Quotas(self.store, strategy.kind, stored, self.wall_clock())
 
-    def _admit(self, strategy: Strategy, obj: Object, admit: Admit | None) -> None:
-        """Apply default StorageClass and LimitRanges. Reject a second default PriorityClass. Raises ApiError (403)."""
+    def _admit(self, strategy: Strategy, obj: Object, admit: Admit | None, security_level: str) -> None:
+        """Apply Pod Security, LimitRanges and the default classes to a new object. Raises ApiError (403)."""
         if admit is not None:
             admit(obj, None)
+        if strategy.kind == POD:
+            check_pod_security(obj, security_level)
         if strategy.kind == PERSISTENT_VOLUME_CLAIM:
             set_default_class(obj, self._decode_all(STORAGE_CLASS))
         if strategy.kind == PRIORITY_CLASS:

@@ -93,11 +93,7 @@ def _decode(definition: str, value: Object, *, is_partial: bool = False) -> tupl
     validator = _validator(definition)
     if validator.is_valid(value):
         return value, []
-    obj: Object = prune(value)
-    if definition in _WITH_DATA:  # in a map of strings, null is an empty string
-        for name in ("data", "stringData"):
-            if isinstance(value.get(name), dict):
-                obj[name] = {key: "" if text is None else text for key, text in value[name].items()}
+    obj = _remove_nulls(definition, value)
     unknown: list[str] = []
     for error in sorted(validator.iter_errors(obj), key=_order):
         path = error.instance_path
@@ -115,6 +111,15 @@ def _decode(definition: str, value: Object, *, is_partial: bool = False) -> tupl
             del _descend(obj, path)[name]
             unknown.append(_join([*path, name]))
     return obj, unknown
+
+
+def _remove_nulls(definition: str, value: Object) -> Object:
+    obj: Object = prune(value)
+    if definition in _WITH_DATA:  # in a map of strings, null is an empty string
+        for name in ("data", "stringData"):
+            if isinstance(value.get(name), dict):
+                obj[name] = {key: "" if text is None else text for key, text in value[name].items()}
+    return obj
 
 
 def _descend(value: Any, path: Sequence[str | int]) -> Any:  # noqa: ANN401  (any JSON)

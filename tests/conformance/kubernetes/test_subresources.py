@@ -5,7 +5,9 @@ from typing import Any
 import trio
 
 from ha import http
+from ha.kube.kinds import API_SERVICE
 from tests.fakes.apiserver import PODS, Api, pod
+from tests.fakes.objects import VALID
 from tests.fakes.world import FakeWorld
 
 SERVICES = "/api/v1/namespaces/default/services"
@@ -62,3 +64,13 @@ async def test_every_group_has_an_available_api_service(api: Api) -> None:
     service = await api.get(f"{path}/v1.apps")
     assert (service["spec"]["group"], service["status"]["conditions"][0]["status"]) == ("apps", "True")
     await api.get(f"{path}/v1.other", expect=404)
+
+
+async def test_a_stored_api_service_is_listed_but_not_available(api: Api) -> None:
+    path = API_SERVICE.path()
+    await api.post(path, {"metadata": {"name": "v1.a.io", "labels": {"a": "b"}}, **VALID[API_SERVICE]})
+    assert {"v1.a.io", "v1.apps"} <= {service["metadata"]["name"] for service in (await api.get(path))["items"]}
+    (service,) = (await api.get(f"{path}?labelSelector=a"))["items"]
+    assert service["status"]["conditions"][0]["status"] == "False"
+    await api.delete(f"{path}/v1.a.io")
+    await api.get(f"{path}/v1.a.io", expect=404)

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from copy import deepcopy
+from dataclasses import replace
 
 from ha.controlplane.apiserver.strategy import Strategy
+from ha.kube.conditions import with_condition
 from ha.kube.errors import Cause
 from ha.kube.jsonpath import JsonPath
 from ha.kube.kinds import (
     ADMISSION_POLICY,
     ADMISSION_POLICY_BINDING,
+    API_SERVICE,
     CSI_DRIVER,
     CSI_NODE,
     CSI_STORAGE_CAPACITY,
@@ -20,6 +23,7 @@ from ha.kube.kinds import (
     Object,
 )
 
+_NO_AGGREGATION = "this cluster does not forward requests to other API servers"
 _NO_CSI = "this cluster does not call CSI drivers"
 _NO_FLOW_CONTROL = "the request limits of this cluster are fixed"
 _NO_POLICIES = "this cluster does not evaluate admission policies"
@@ -41,7 +45,18 @@ def inactive_kinds() -> list[Strategy]:
         _strategy(PRIORITY_LEVEL, _NO_FLOW_CONTROL, "spec.type"),
         _strategy(ADMISSION_POLICY, _NO_POLICIES, "spec.matchConstraints", failurePolicy="Fail"),
         _strategy(ADMISSION_POLICY_BINDING, _NO_POLICIES, "spec.policyName", "spec.validationActions"),
+        replace(
+            _strategy(
+                API_SERVICE, _NO_AGGREGATION, "spec.version", "spec.groupPriorityMinimum", "spec.versionPriority"
+            ),
+            prepare_for_create=_mark_unavailable,
+        ),
     ]
+
+
+def _mark_unavailable(service: Object) -> None:
+    unavailable = {"type": "Available", "status": "False", "reason": "NotSupported", "message": _NO_AGGREGATION}
+    service["status"] = {"conditions": with_condition(None, unavailable, service["metadata"]["creationTimestamp"])}
 
 
 def _strategy(kind: Kind, warning: str, *required: str, **spec: object) -> Strategy:
@@ -57,4 +72,5 @@ def _strategy(kind: Kind, warning: str, *required: str, **spec: object) -> Strat
         validate=lambda obj: [Cause.required(path) for path in required if not any(JsonPath(f".{path}").find(obj))],
         warn=lambda _obj: [warning],
         generation=True,
+        returns_deleted=kind in (CSI_DRIVER, CSI_NODE, VOLUME_ATTACHMENT),
     )

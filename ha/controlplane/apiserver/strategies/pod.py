@@ -64,9 +64,7 @@ def pods(eviction_toleration_s: float) -> Strategy:
         spec.setdefault("enableServiceLinks", True)
 
     def prepare(pod: Object) -> None:
-        if (pod.get("spec") or {}).get("ephemeralContainers"):
-            text = "cannot be set on create; use the ephemeralcontainers updateContainers subresource instead"
-            raise errors.invalid(POD, pod["metadata"].get("name", ""), [Cause.forbidden(_EPHEMERAL, text)])
+        _reject_ephemeral_containers(pod)
         pod["status"] = {"phase": "Pending", "qosClass": qos_class(pod.get("spec") or {})}
         _tolerate_unready_nodes(pod.setdefault("spec", {}), seconds)
         if pod["spec"].get("schedulingGates"):
@@ -92,6 +90,12 @@ def pods(eviction_toleration_s: float) -> Strategy:
         grace_period_s=_grace_period_s,
         returns_deleted=True,
     )
+
+
+def _reject_ephemeral_containers(pod: Object) -> None:
+    if (pod.get("spec") or {}).get("ephemeralContainers"):
+        text = "cannot be set on create; use the ephemeralcontainers updateContainers subresource instead"
+        raise errors.invalid(POD, pod["metadata"].get("name", ""), [Cause.forbidden(_EPHEMERAL, text)])
 
 
 def _default_requests(resources: Object) -> None:
