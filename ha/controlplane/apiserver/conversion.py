@@ -30,6 +30,8 @@ _EVENT_FIELDS = {
     "source": "deprecatedSource",
 }
 """The names of fields in ``v1`` and in ``events.k8s.io/v1``."""
+DEFAULT_CPU_PERCENT = 80
+"""The target of an autoscaler without metrics."""
 _COMMON_STATUS = ("currentReplicas", "desiredReplicas", "lastScaleTime", "observedGeneration")
 _METRICS = "autoscaling.alpha.kubernetes.io/metrics"
 _BEHAVIOR = "autoscaling.alpha.kubernetes.io/behavior"
@@ -61,11 +63,10 @@ def _autoscaler_from_v1(autoscaler: Object) -> Object:
     percent = spec.pop("targetCPUUtilizationPercentage", None)
     metrics, behavior = _load(annotations.pop(_METRICS, None)), _load(annotations.pop(_BEHAVIOR, None))
     metrics = metrics if isinstance(metrics, list) else []
-    if percent is not None:
-        target = {"type": "Utilization", "averageUtilization": percent}
+    if percent is not None or not metrics:
+        target = {"type": "Utilization", "averageUtilization": DEFAULT_CPU_PERCENT if percent is None else percent}
         metrics = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}, *metrics]
-    if metrics:
-        spec["metrics"] = metrics
+    spec["metrics"] = metrics
     if isinstance(behavior, dict):
         spec["behavior"] = behavior
     meta.pop("annotations", None)
@@ -76,7 +77,7 @@ def _autoscaler_from_v1(autoscaler: Object) -> Object:
 
 def _common_status(autoscaler: Object) -> Object:
     status = autoscaler.get("status") or {}
-    return {field: status[field] for field in _COMMON_STATUS if field in status}
+    return {"currentReplicas": 0} | {field: status[field] for field in _COMMON_STATUS if field in status}
 
 
 def _load(text: str | None) -> Any:  # noqa: ANN401  (any JSON value)

@@ -25,10 +25,14 @@ from ha.kube.kinds import (
     PERSISTENT_VOLUME,
     PERSISTENT_VOLUME_CLAIM,
     POD,
+    POD_TEMPLATE,
     PRIORITY_CLASS,
+    RESOURCE_QUOTA,
     ROLE,
     ROLE_BINDING,
     SECRET,
+    SERVICE,
+    STATEFUL_SET,
     STORAGE_CLASS,
     VALIDATING_WEBHOOK_CONFIGURATION,
     Kind,
@@ -59,6 +63,7 @@ async def test_every_kind_is_stored_and_printed(api: Api, kind: Kind) -> None:
         (PERSISTENT_VOLUME, ".spec.persistentVolumeReclaimPolicy", "Retain"),
         (PERSISTENT_VOLUME_CLAIM, ".status.phase", "Pending"),
         (CONTROLLER_REVISION, ".revision", 0),
+        (HORIZONTAL_POD_AUTOSCALER_V1, ".status.desiredReplicas", 0),
         (ENDPOINT_SLICE, ".ports[0].name", ""),
         (STORAGE_CLASS, ".volumeBindingMode", "Immediate"),
         (NETWORK_POLICY, ".spec.policyTypes", ["Ingress"]),
@@ -87,6 +92,8 @@ async def test_missing_fields_get_their_default(api: Api, kind: Kind, path: str,
         (STORAGE_CLASS, {}, "provisioner"),
         (SECRET, {"type": "kubernetes.io/basic-auth"}, "data[username]"),
         (POD, {"spec": {"ephemeralContainers": [{}]}}, "spec.ephemeralContainers"),
+        (SECRET, {"type": "kubernetes.io/dockercfg", "stringData": {".dockercfg": "a"}}, "data[.dockercfg]"),
+        (SERVICE, {"spec": {"ports": [{"name": "a", "port": 80}, {"name": "b", "port": 80}]}}, "spec.ports[1]"),
         (POD, {"spec": {"dnsPolicy": "None"}}, "spec.dnsConfig"),
         (
             POD,
@@ -201,3 +208,21 @@ async def test_required_fields_of_a_status_get_their_zero_value(api: Api) -> Non
 @pytest.mark.parametrize("kind", [CRON_JOB, JOB], ids=lambda kind: kind.kind)
 async def test_an_object_needs_a_name(api: Api, kind: Kind) -> None:
     await api.post(kind.path("default"), {**valid(kind), "metadata": {}}, expect=422)
+
+
+@pytest.mark.parametrize("kind", [POD_TEMPLATE, RESOURCE_QUOTA, STORAGE_CLASS], ids=lambda kind: kind.kind)
+async def test_a_deletion_returns_the_object_where_typed_clients_expect_it(api: Api, kind: Kind) -> None:
+    await api.post(kind.path("default"), valid(kind))
+    assert (await api.delete(kind.path("default", "a")))["kind"] == kind.kind
+
+
+async def test_an_autoscaler_of_version_1_has_the_default_target(api: Api) -> None:
+    await api.post(HORIZONTAL_POD_AUTOSCALER_V1.path("default"), valid(HORIZONTAL_POD_AUTOSCALER_V1))
+    (metric,) = (await api.get(HORIZONTAL_POD_AUTOSCALER.path("default", "a")))["spec"]["metrics"]
+    assert metric["resource"]["target"]["averageUtilization"] == 80
+
+
+async def test_a_claim_template_can_be_written_back_with_an_empty_status(api: Api) -> None:
+    obj, claim = valid(STATEFUL_SET), {"metadata": {"name": "a"}, **VALID[PERSISTENT_VOLUME_CLAIM]}
+    await api.post(STATEFUL_SET.path("default"), obj | {"spec": obj["spec"] | {"volumeClaimTemplates": [claim]}})
+    await api.patch(STATEFUL_SET.path("default", "a"), {"spec": {"volumeClaimTemplates": [claim | {"status": {}}]}})

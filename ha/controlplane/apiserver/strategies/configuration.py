@@ -5,6 +5,8 @@ from __future__ import annotations
 import base64
 import re
 
+import orjson
+
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.kube.errors import Cause
 from ha.kube.kinds import CONFIG_MAP, SECRET, SERVICE_ACCOUNT, Object
@@ -102,7 +104,19 @@ def _validate_secret(secret: Object) -> list[Cause]:
     missing = [key for key in _REQUIRED_KEYS.get(secret["type"], ()) if key not in secret.get("data", {})]
     if secret["type"] == "kubernetes.io/basic-auth" and {"username", "password"}.isdisjoint(secret.get("data", {})):
         missing = ["username", "password"]
-    return _check_data(secret, ("data",)) + [Cause.required(f"data[{key}]") for key in missing]
+    causes = _check_data(secret, ("data",)) + [Cause.required(f"data[{key}]") for key in missing]
+    return causes or _check_docker_config(secret)
+
+
+def _check_docker_config(secret: Object) -> list[Cause]:
+    if secret["type"] not in ("kubernetes.io/dockercfg", "kubernetes.io/dockerconfigjson"):
+        return []
+    (key,) = _REQUIRED_KEYS[secret["type"]]
+    try:
+        orjson.loads(base64.b64decode(secret["data"][key]))
+    except orjson.JSONDecodeError:
+        return [Cause.invalid(f"data[{key}]", "<secret contents redacted>", "must be JSON")]
+    return []
 
 
 def _validate_secret_update(new: Object, old: Object) -> list[Cause]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ha.controlplane.apiserver.conversion import DEFAULT_CPU_PERCENT
 from ha.controlplane.apiserver.priority import SYSTEM_CLASSES
 from ha.controlplane.apiserver.strategy import Strategy
 from ha.kube.errors import Cause
@@ -26,7 +27,6 @@ from ha.kube.selectors import SelectorError
 _USER_PRIORITY_MAX = 1_000_000_000
 _LIMIT_TYPES = ("Container", "PersistentVolumeClaim", "Pod")
 _PREEMPTION_POLICIES = ("Never", "PreemptLowerPriority")
-_DEFAULT_CPU_PERCENT = 80
 
 
 def resource_quotas() -> Strategy:
@@ -35,6 +35,7 @@ def resource_quotas() -> Strategy:
         kind=RESOURCE_QUOTA,
         prepare_for_create=lambda quota: quota.update(status={}),
         default=lambda quota: quota.setdefault("spec", {}),
+        returns_deleted=True,
         validate=_validate_quota,
         validate_update=lambda new, old: [
             Cause.invalid(f"spec.{field}", new["spec"].get(field), "field is immutable")
@@ -174,7 +175,7 @@ def horizontal_pod_autoscalers() -> list[Strategy]:
     return [
         Strategy(
             kind=kind,
-            prepare_for_create=lambda autoscaler: autoscaler.update(status={}),
+            prepare_for_create=_reset_autoscaler_status,
             default=_default_autoscaler,
             validate=lambda autoscaler: [*_check_autoscaler(autoscaler["spec"])],
         )
@@ -182,11 +183,15 @@ def horizontal_pod_autoscalers() -> list[Strategy]:
     ]
 
 
+def _reset_autoscaler_status(autoscaler: Object) -> None:
+    autoscaler["status"] = {"currentReplicas": 0, "desiredReplicas": 0}
+
+
 def _default_autoscaler(autoscaler: Object) -> None:
     spec = autoscaler.setdefault("spec", {})
     spec.setdefault("minReplicas", 1)
     if autoscaler["apiVersion"] == HORIZONTAL_POD_AUTOSCALER.api_version and not spec.get("metrics"):
-        target = {"type": "Utilization", "averageUtilization": _DEFAULT_CPU_PERCENT}
+        target = {"type": "Utilization", "averageUtilization": DEFAULT_CPU_PERCENT}
         spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
 
 

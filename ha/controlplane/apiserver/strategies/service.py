@@ -157,7 +157,13 @@ def _validate_service(service: Object, network: IPv4Network) -> list[Cause]:
         causes += _check_cluster_ip(ip, network)
     for i, external_ip in enumerate(spec.get("externalIPs") or []):
         causes += check_ip(f"spec.externalIPs[{i}]", external_ip)
-    return causes + _check_traffic(spec)
+    return causes + _find_duplicate_ports(ports) + _check_traffic(spec)
+
+
+def _find_duplicate_ports(ports: list[Object]) -> list[Cause]:
+    keys = [f"{port.get('port')}/{port['protocol']}" for port in ports]
+    first = {key: i for i, key in reversed([*enumerate(keys)])}
+    return [Cause.duplicate(f"spec.ports[{i}]", key) for i, key in enumerate(keys) if first[key] != i]
 
 
 def _check_traffic(spec: Object) -> list[Cause]:

@@ -40,6 +40,7 @@ def persistent_volumes() -> Strategy:
         default=_default_volume,
         validate=lambda volume: [*_check_volume(volume["spec"])],
         validate_update=_validate_volume_update,
+        returns_deleted=True,
     )
 
 
@@ -50,6 +51,7 @@ def persistent_volume_claims() -> Strategy:
         default=lambda claim: claim.setdefault("spec", {}).setdefault("volumeMode", "Filesystem"),
         validate=lambda claim: [*_check_claim(claim["spec"])],
         validate_update=_validate_claim_update,
+        returns_deleted=True,
     )
 
 
@@ -59,6 +61,7 @@ def storage_classes() -> Strategy:
         default=_default_class,
         validate=_validate_class,
         validate_update=_validate_class_update,
+        returns_deleted=True,
     )
 
 

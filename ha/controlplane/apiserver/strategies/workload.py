@@ -108,6 +108,7 @@ def pod_templates() -> Strategy:
         kind=POD_TEMPLATE,
         default=lambda obj: default_pod_spec(obj.setdefault("template", {}).setdefault("spec", {})),
         validate=lambda obj: check_pod_spec(obj["template"]["spec"], "template.spec"),
+        returns_deleted=True,
     )
 
 
@@ -179,6 +180,8 @@ def _default_stateful_set(stateful_set: Object) -> None:
     strategy = spec.setdefault("updateStrategy", {})
     if strategy.setdefault("type", "RollingUpdate") == "RollingUpdate":
         strategy.setdefault("rollingUpdate", {}).setdefault("partition", 0)
+    for claim in spec.get("volumeClaimTemplates") or []:
+        claim.pop("status", None)  # Go clients add an empty one, but the templates are immutable
     retention = spec.setdefault("persistentVolumeClaimRetentionPolicy", {})
     retention.setdefault("whenDeleted", "Retain")
     retention.setdefault("whenScaled", "Retain")
