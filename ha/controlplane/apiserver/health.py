@@ -6,7 +6,8 @@ same timeout, so a request that hangs on a dead connection does not hide that th
 
 ``/livez`` succeeds whenever the server responds. ``/readyz`` requires the store and the cache, so reads and writes
 work. ``/readyz?exclude=etcd`` does not require the store: then cached reads (``resourceVersion=0``) work. So a load
-balancer can distinguish a server that cannot write from one that cannot read either.
+balancer can distinguish a server that cannot write from one that cannot read either. The older ``/healthz`` has
+the checks of ``/readyz``.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ class Health:
     def respond(self, path: str, query: Mapping[str, str]) -> Response:
         """Respond to ``/livez``, ``/readyz`` and ``/healthz``, or to a single check such as ``/readyz/etcd``."""
         endpoint, _, single = path.strip("/").partition("/")
-        checks = self._readiness() if endpoint == "readyz" else {"ping": True}
+        checks = self._readiness() if endpoint in ("readyz", "healthz") else {"ping": True}
         if single:
             if single not in checks:
                 return Response(404, b"404 page not found\n", _TEXT, _HEADERS)

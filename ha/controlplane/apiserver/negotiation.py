@@ -1,4 +1,4 @@
-"""Bodies of requests and responses. Requests are JSON, YAML or protobuf, responses always JSON.
+"""Bodies of requests and responses. Requests are JSON, YAML or protobuf, responses JSON or YAML.
 
 The Accept header also names the form of the objects in a response. kubectl prefers a Table (``as=Table``) to complete
 objects. The server ignores other formats and forms, and responds with 406 if the client accepts nothing else.
@@ -13,6 +13,7 @@ from functools import lru_cache
 
 import msgspec
 import orjson
+import yaml
 
 from ha.controlplane.apiserver import protobuf
 from ha.controlplane.apiserver.parsing import limit_depth, parse_json, parse_yaml
@@ -30,7 +31,8 @@ PATCH_TYPES = (
     STRATEGIC_MERGE,
     APPLY,
 )
-_AVAILABLE = ("application/json", "application/json;stream=watch")
+_YAML = "application/yaml"
+_AVAILABLE = ("application/json", _YAML, "application/json;stream=watch")
 _JSON_RANGES = frozenset({"application/json", "application/*", "*/*"})
 _FORMS = ({"Table", "PartialObjectMetadata"}, {"Table", "PartialObjectMetadataList"})
 """The forms of an object and of a list."""
@@ -59,15 +61,16 @@ class Form(msgspec.Struct, frozen=True):
     version: str = "v1"
     included: str = "Metadata"
     """What the rows of a Table contain besides their cells."""
+    is_yaml: bool = False
 
 
-def negotiate(request: Request, *, is_list: bool = False) -> Form:
+def negotiate(request: Request, *, is_list: bool = False, is_watch: bool = False) -> Form:
     """Return the form that the client prefers for an object or a list.
 
     Raises ApiError: 406 if the client accepts none that the server has, 400 for an invalid option.
     """
     form = _preferred_form(request.headers.get("accept", ""), is_list)
-    if form is None:
+    if form is None or (is_watch and form.is_yaml):
         raise errors.not_acceptable(_AVAILABLE)
     included = request.query.get("includeObject", "") if form.kind == "Table" else ""
     if not included:
@@ -83,6 +86,8 @@ def _preferred_form(accept: str, is_list: bool) -> Form | None:  # noqa: FBT001 
     media_ranges = [_parse_media_range(text) for text in accept.split(",")] if accept else [("*/*", {})]
     for media_type, parameters in sorted(media_ranges, key=lambda r: -_quality(r[1])):
         kind, version = parameters.get("as", ""), parameters.get("v", "")
+        if media_type == _YAML and not kind:
+            return Form(is_yaml=True)
         if media_type not in _JSON_RANGES:
             continue
         if not kind:
@@ -132,7 +137,7 @@ def decode_body(request: Request, kind: str) -> object:
             raise errors.bad_request(
                 f"the object provided is unrecognized (must be of type {kind}): {error} ({_excerpt(request.body)})",
             ) from error
-    if media_type == "application/yaml":
+    if media_type == _YAML:
         return parse_yaml(request.body)
     if media_type not in {"", "application/json"}:
         raise errors.unsupported_media_type()
@@ -171,7 +176,11 @@ def check_kind(body: Object, expected: Kind) -> None:
             f"({expected.api_version})",
         )
     if kind != expected.kind:
-        raise errors.bad_request(f'{kind} in version "{expected.version}" cannot be handled as a {expected.kind}')
+        version, group = expected.version, expected.group.partition(".")[0] or "core"
+        raise errors.bad_request(
+            f'{kind} in version "{version}" cannot be handled as a {expected.kind}: '
+            f"converting ({version}.{kind}) to ({group}.{expected.kind}): unknown conversion"
+        )
 
 
 def _excerpt(body: bytes) -> str:
@@ -183,7 +192,13 @@ def _excerpt(body: bytes) -> str:
 
 
 def json_response(request: Request, body: bytes, status: int = 200) -> Response:
-    """Return a JSON response that ends with a newline. Indent it for curl, wget, browsers and ``?pretty=true``."""
+    """Return a response that ends with a newline. Indent it for curl, wget, browsers and ``?pretty=true``.
+
+    Convert it if the client prefers YAML.
+    """
+    accept = request.headers.get("accept", "")
+    if _YAML in accept and _preferred_form(accept, is_list=False) == Form(is_yaml=True):
+        return Response(status, yaml.dump(orjson.loads(body), Dumper=yaml.CSafeDumper).encode(), _YAML, HEADERS)
     pretty = request.query.get("pretty") if "pretty=" in request.target else None
     if pretty in {"true", "1"} or (
         not pretty and request.headers.get("user-agent", "").startswith(_PRETTY_USER_AGENTS)

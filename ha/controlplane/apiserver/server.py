@@ -177,7 +177,7 @@ class Server:
                 await self._access.authorize(request, route, verb)
                 route.require(request.method)
                 if verb != "CONNECT":
-                    negotiate(request, is_list=verb in _LIST_VERBS)
+                    negotiate(request, is_list=verb in _LIST_VERBS, is_watch=verb == "WATCH")
                 return await self._handlers.handle(request, route, verb)
         finally:
             self._in_flight[level, mode] -= 1

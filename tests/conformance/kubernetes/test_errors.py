@@ -55,6 +55,12 @@ async def test_405_for_an_unsupported_method(api: Api) -> None:
     )
 
 
+async def test_a_client_may_accept_yaml_except_for_a_watch(api: Api) -> None:
+    response = await api.request("GET", CONFIGMAPS, accept="application/yaml")
+    assert (response.content_type, b"\nkind: ConfigMapList\n" in response.body) == ("application/yaml", True)
+    assert (await api.request("GET", f"{CONFIGMAPS}?watch=true", accept="application/yaml")).status == 406
+
+
 async def test_406_for_a_client_that_does_not_accept_json(api: Api) -> None:
     body = await api.request_json("GET", CONFIGMAPS, accept="text/html;q=1", expect=406)
     assert body["reason"] == "NotAcceptable"
@@ -175,7 +181,7 @@ async def test_400_for_invalid_json(api: Api) -> None:
 
 async def test_400_for_a_body_of_another_kind(api: Api) -> None:
     body = await api.post(CONFIGMAPS, {"apiVersion": "v1", "kind": "Secret", "metadata": {}}, expect=400)
-    assert body["message"] == 'Secret in version "v1" cannot be handled as a ConfigMap'
+    assert body["message"].startswith('Secret in version "v1" cannot be handled as a ConfigMap: converting (v1.Secret)')
     body = await api.post(CONFIGMAPS, {"apiVersion": "v2", "kind": "ConfigMap"}, expect=400)
     assert body["message"] == "the API version in the data (v2) does not match the expected API version (v1)"
 

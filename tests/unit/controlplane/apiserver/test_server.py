@@ -17,7 +17,7 @@ ALL_VERBS = ["create", "delete", "deletecollection", "get", "list", "patch", "up
 
 
 async def test_health_responses_have_the_text_of_upstream(api: Api) -> None:
-    for path in ("/readyz", "/livez", "/healthz", "/readyz/etcd"):
+    for path in ("/readyz", "/livez", "/healthz", "/healthz/etcd", "/readyz/etcd"):
         response = await api.request("GET", path)
         assert (response.status, response.body) == (200, b"ok")
     verbose = (await api.request("GET", "/readyz?verbose")).body.decode().splitlines()
