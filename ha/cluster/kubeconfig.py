@@ -1,6 +1,12 @@
-"""The kubeconfig of a cluster, for kubectl and other Kubernetes clients."""
+"""The kubeconfig of a cluster, for kubectl and other Kubernetes clients.
+
+As with kubeadm, it contains the certificates and the key. Some clients read no paths, and a copy works in a Pod.
+"""
 
 from __future__ import annotations
+
+from base64 import b64encode
+from pathlib import Path
 
 import yaml
 
@@ -15,8 +21,8 @@ def kubeconfig(plan: Plan, name: str) -> str:
     tls = plan.certificates.admin.get(plan.endpoint.port)
     cluster, user = {"server": url(plan.endpoint, tls)}, {}
     if tls is not None:
-        cluster["certificate-authority"] = tls.authority
-        user = {"client-certificate": tls.certificate, "client-key": tls.key}
+        cluster["certificate-authority-data"] = _embed(tls.authority)
+        user = {"client-certificate-data": _embed(tls.certificate), "client-key-data": _embed(tls.key)}
     return yaml.safe_dump(
         {
             "apiVersion": "v1",
@@ -28,3 +34,7 @@ def kubeconfig(plan: Plan, name: str) -> str:
         },
         sort_keys=False,
     )
+
+
+def _embed(path: str) -> str:
+    return b64encode(Path(path).read_bytes()).decode()

@@ -76,6 +76,7 @@ async def keep(
                 await cluster.wait_ready(host, timeout_s=_READY_LIMIT_S, on_wait=on_wait)
                 config = directory / "kubeconfig"
                 if layout.endpoint is not None:
+                    config.touch(mode=0o600)
                     config.write_text(kubeconfig(layout, name), encoding="utf-8")
                 (directory / "prometheus.yaml").write_text(prometheus_config(layout), encoding="utf-8")
                 faults = ManualFaults(cluster, host, now_s)

@@ -137,6 +137,20 @@ def test_components_serve_only_their_health_without_credentials(home: Path) -> N
         _get(home, f"{node}:2379/version", trust="etcd")
 
 
+def test_api_serves_only_health_and_version_without_credentials(home: Path) -> None:
+    endpoint = _state(home)["endpoint"]
+    for path in ("/healthz", "/livez", "/readyz", "/version"):
+        assert _get(home, endpoint + path) == 200
+    for path in ("/", "/api", "/apis", "/api/v1/secrets", "/metrics", "/openapi/v2"):
+        assert _get(home, endpoint + path) == 403
+
+
+def test_kubeconfig_contains_the_key_and_is_private(home: Path) -> None:
+    file = Path(_state(home)["kubeconfig"])
+    assert "client-key-data" in file.read_text()
+    assert file.stat().st_mode & 0o077 == 0
+
+
 def test_namespaces_have_the_certificate_of_the_authority(home: Path) -> None:
     published = json.loads(_kubectl(home, "get", "configmap", "kube-root-ca.crt", "-o", "json"))["data"]["ca.crt"]
     assert published == Path(_state(home)["directory"], "pki/kubernetes/ca.crt").read_text()

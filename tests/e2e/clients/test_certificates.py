@@ -50,7 +50,8 @@ def test_only_an_approved_request_gets_a_certificate(kubectl: Client, name: str,
     assert x509.load_pem_x509_certificate(certificate).not_valid_after_utc <= datetime.now(UTC) + timedelta(hours=1)
     file = tmp_path / "ann.pem"
     file.write_bytes(certificate + KEY.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
-    review = kubectl(f"--client-certificate={file}", f"--client-key={file}", "auth", "whoami", "-o", "json")
+    kubectl("config", "set-credentials", name, f"--client-certificate={file}", f"--client-key={file}")
+    review = kubectl(f"--user={name}", "auth", "whoami", "-o", "json")
     user = json.loads(review)["status"]["userInfo"]
     assert (user["username"], user["groups"]) == ("ann", ["developers", "system:authenticated"])
 
