@@ -16,8 +16,8 @@ import msgspec
 import trio
 
 from ha import http
-from ha.node.container.output import DRAIN_S, copy_output, write
-from ha.node.container.programs import FILES, NGINX_COMMAND, PROGRAMS, Context, serve_nginx_on_demand
+from ha.node.container.output import DRAIN_S, copy_output, describe_start_error, write
+from ha.node.container.programs import FILES, NGINX_FILES, PROGRAMS, Context, serve_nginx_on_demand
 from ha.node.container.sessions import MainCommand, SessionServer
 from ha.world import Container, ContainerSpec, Host
 
@@ -38,7 +38,7 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
     """Run the command. Raises SystemExit with its exit code."""
     files = {
         **FILES,
-        **({"/usr/sbin/nginx": NGINX_COMMAND} if config.has_nginx else {}),
+        **(NGINX_FILES if config.has_nginx else {}),
         "/etc/hostname": f"{config.host_name}\n".encode(),
         **{path: text.encode() for path, text in config.files.items()},
     }
@@ -74,7 +74,7 @@ async def _run_command(host: Host, container: Container, config: Config, session
             config.argv, environment=config.environment, directory=config.directory, terminal=config.terminal
         )
     except OSError as error:
-        write(f"cannot start {config.argv[0]!r}: {error.strerror or error}", "stderr", host.log)
+        write(describe_start_error(config.argv, error), "stderr", host.log)
         return _CANNOT_START
     main = sessions.main = MainCommand(command, expects_client=config.stdin)
     if not config.stdin:

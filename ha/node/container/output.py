@@ -6,7 +6,7 @@ log are those of the testbed.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Literal, TypeAlias
 
 import trio
@@ -51,3 +51,12 @@ async def receive(source: trio.abc.ReceiveStream) -> bytes:
 def write(line: str, stream: OutputStream, log: Callable[..., None]) -> None:
     """Log one line of output."""
     log(f"{stream} F {line}")
+
+
+def describe_start_error(argv: Sequence[str], error: OSError) -> str:
+    """Return why a command did not start. A missing program has the words of runc, which people search for."""
+    program = argv[0] if argv else ""
+    is_missing = isinstance(error, FileNotFoundError) and error.filename == program and "/" not in program
+    return (
+        f"cannot start {program!r}: {'executable file not found in $PATH' if is_missing else error.strerror or error}"
+    )

@@ -13,6 +13,7 @@ from posixpath import normpath
 from typing import NamedTuple, TypeAlias
 
 import trio
+from msgspec.structs import replace
 
 from ha import grpc, http
 from ha.node.container.output import write
@@ -37,8 +38,50 @@ awk '/^nameserver/ { print "Server:\t\t" $2 "\n"; exit }' /etc/resolv.conf
 found=$(getent hosts "$1") || { echo "** server can't find $1"; exit 1; }
 echo "$found" | awk '{ print "Name:\t" $2 "\nAddress: " $1 }'
 """
+_NETCAT = rb"""#!/bin/bash
+# Runs the nc of the machine. Without one, bash opens the connection.
+[ -x /usr/bin/nc ] && exec /usr/bin/nc "$@"
+usage() { echo "usage: nc [-vz] [-w SECONDS] HOST PORT; for more, install nc on the machine" >&2; exit 2; }
+while (($#)); do
+  case $1 in
+  -*[!0-9nvwz]*) usage ;;
+  -*) flags+=$1; [[ $1 =~ w([0-9]*)$ ]] && { seconds=${BASH_REMATCH[1]}; [ "$seconds" ] || { seconds=$2; shift; }; } ;;
+  *) target+=/$1 ;;
+  esac
+  shift
+done
+[[ $target == /*/* ]] || usage
+exec 3<>"/dev/tcp$target" || exit 1
+[[ $flags == *v* ]] && echo "${target#/} open" >&2
+[[ $flags == *z* ]] && exit 0
+cat <&0 >&3 2>/dev/null &
+timeout "${seconds:-0}" cat <&3
+kill $! 2>/dev/null
+exit 0
+"""
+_WGET = rb"""#!/bin/bash
+# Runs the wget of the machine. Without one, curl makes the request.
+[ -x /usr/bin/wget ] && exec /usr/bin/wget "$@"
+usage() { echo "usage: wget [-q] [-O FILE] [-T SECONDS] URL; for more, install wget on the machine" >&2; exit 2; }
+output=index.html
+while (($#)); do
+  case $1 in
+  -q) ;;
+  -O | -qO) output=$2; shift ;;
+  -O* | -qO*) output=${1#*O} ;;
+  -T) seconds=$2; shift ;;
+  --timeout=*) seconds=${1#*=} ;;
+  --spider) output=/dev/null ;;
+  -*) usage ;;
+  *) url=$1; [[ $output == index.html && ${url#*://} == */*[!/] ]] && output=${url##*/} ;;
+  esac
+  shift
+done
+[ "$url" ] || usage
+exec curl -fsSL --max-time "${seconds:-900}" -o "$output" "$url"
+"""
 _OPEN_PIPE = "pipe=/dev/.nginx; mkfifo $pipe 2>/dev/null"
-NGINX_COMMAND = f"""#!/bin/sh
+_NGINX_COMMAND = f"""#!/bin/sh
 # The process of the container serves the pages, as soon as this script writes to a pipe.
 case " $* " in
 *" -v "* | *" -V "*) echo "nginx version: nginx/stand-in" >&2; exit ;;
@@ -51,11 +94,19 @@ echo >&3
 case "$*" in *"daemon off"*) exec sleep infinity ;; esac
 sleep infinity >/dev/null 2>&1 &
 """.encode()
+NGINX_FILES: Mapping[str, bytes] = {
+    "/etc/nginx/conf.d/default.conf": f"server {{\n    listen 80;\n    root {_HTML};\n}}\n".encode(),
+    "/etc/nginx/nginx.conf": b"events {}\nhttp {\n    include /etc/nginx/conf.d/*.conf;\n}\n",
+    "/usr/sbin/nginx": _NGINX_COMMAND,
+}
+"""Additional files of the image nginx. The configuration describes the defaults of the stand-in."""
 FILES: Mapping[str, bytes] = {
     f"{_HTML}/index.html": _WELCOME,
     "/etc/nsswitch.conf": b"hosts: files dns\n",  # a desktop sends names that end in ".local" to multicast DNS
+    "/usr/local/bin/nc": _NETCAT,
     "/usr/local/bin/nslookup": _NSLOOKUP,
     "/usr/local/bin/python": b'#!/bin/sh\nexec python3 "$@"\n',
+    "/usr/local/bin/wget": _WGET,
 }
 """Files that every container has."""
 _PATH = {"PATH": "/usr/bin:/bin"}
@@ -99,7 +150,7 @@ async def _nginx(context: Context, _arguments: Sequence[str]) -> int:
         response = await _read_page(context.container, root, request)
         peer = request.peer.partition(":")[0] or "-"
         write(f'{peer} "{request.method} {request.target} HTTP/1.1" {response.status}', "stdout", context.host.log)
-        return response
+        return replace(response, headers={"Server": "nginx"})
 
     await http.serve(await context.host.net.listen(int(port)), handle, log=context.host.log)
 
@@ -114,7 +165,7 @@ async def _read_nginx_configuration(context: Context) -> str:
 
 
 async def serve_nginx_on_demand(context: Context) -> None:
-    """Wait until a command of the container runs `NGINX_COMMAND`, then serve."""
+    """Wait until a command of the container runs ``nginx``, then serve."""
     try:
         argv = ["sh", "-c", f"{_OPEN_PIPE}; exec head -c 1 $pipe"]
         reader = await context.container.start(argv, environment=_PATH)

@@ -17,7 +17,7 @@ import trio
 from ha.http import Request, Response, Tunnel
 from ha.kube.kinds import Object
 from ha.node.container.channels import Channels, Output, is_supported, open_channels
-from ha.node.container.output import DRAIN_S, receive
+from ha.node.container.output import DRAIN_S, describe_start_error, receive
 from ha.world import Command, Container, Stream
 
 _TRUE = ("1", "true", "True")
@@ -109,7 +109,7 @@ class SessionServer:
                 argv, environment=self._environment, directory=self._directory, terminal=False
             )
         except OSError as error:
-            return _respond(127, f"cannot start {argv[:1]}: {error.strerror or error}")
+            return _respond(127, describe_start_error(argv, error))
         output = bytearray()
 
         async def read(source: trio.abc.ReceiveStream) -> None:
@@ -170,7 +170,7 @@ class SessionServer:
                 argv, environment=environment, directory=self._directory, terminal=terminal
             )
         except OSError as error:
-            text = f"cannot start {argv[0] if argv else ''!r}: {error.strerror or error}\n"
+            text = describe_start_error(argv, error) + "\n"
             await channels.send("stdout" if terminal else "stderr", text.encode())
             return _failure(text, 127 if isinstance(error, FileNotFoundError) else 126)
         if not has_input and not terminal:

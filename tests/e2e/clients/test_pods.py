@@ -84,7 +84,7 @@ def test_exec(kubectl: Client, name: str, tmp_path: Path) -> None:
     assert kubectl("exec", name, "--", "hostname") == f"{name}\n"
     assert kubectl("exec", "-i", name, "--", "wc", "-c", stdin="x" * 100_000) == "100000\n"
     assert "problem" in kubectl("exec", name, "--", "sh", "-c", "echo problem >&2; exit 7", expect=7)
-    assert "no-such-program" in kubectl("exec", name, "--", "no-such-program", expect=127)
+    assert "not found in $PATH" in kubectl("exec", name, "--", "no-such-program", expect=127)
     (tmp_path / "index.html").write_text("copied")
     kubectl("cp", str(tmp_path / "index.html"), f"{name}:/usr/share/nginx/html/index.html")
     with urlopen(f"http://{_get(kubectl, 'pod', name)['status']['podIP']}:{actual_port(80)}") as page:
@@ -92,6 +92,10 @@ def test_exec(kubectl: Client, name: str, tmp_path: Path) -> None:
     kubectl("expose", "pod", name, "--port=80")
     retry = ("--retry", "20", "--retry-all-errors", "--retry-delay", "1")  # until the new Service is known on the node
     assert kubectl("exec", name, "--", "curl", "-sS", *retry, f"http://{name}.default.svc") == "copied"
+    request = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
+    assert "Server: nginx" in kubectl("exec", "-i", name, "--", "nc", "-w", "5", name, "80", stdin=request)
+    without_wget = f"grep -v /usr/bin/wget /usr/local/bin/wget >/tmp/wget && bash /tmp/wget -qO- {name}"
+    assert kubectl("exec", name, "--", "sh", "-c", without_wget) == "copied"
     kubectl("cp", f"{name}:/usr/share/nginx/html/index.html", str(tmp_path / "back"))
     assert (tmp_path / "back").read_text() == "copied"
 
