@@ -25,6 +25,7 @@ from ha.kube.kinds import (
     PERSISTENT_VOLUME,
     PERSISTENT_VOLUME_CLAIM,
     POD,
+    POD_DISRUPTION_BUDGET,
     POD_TEMPLATE,
     PRIORITY_CLASS,
     RESOURCE_QUOTA,
@@ -37,7 +38,7 @@ from ha.kube.kinds import (
     VALIDATING_WEBHOOK_CONFIGURATION,
     Kind,
 )
-from tests.fakes.apiserver import Api
+from tests.fakes.apiserver import Api, pod
 from tests.fakes.objects import PATH, TARGET, VALID, WEBHOOK
 
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
@@ -94,6 +95,14 @@ async def test_missing_fields_get_their_default(api: Api, kind: Kind, path: str,
         (POD, {"spec": {"ephemeralContainers": [{}]}}, "spec.ephemeralContainers"),
         (SECRET, {"type": "kubernetes.io/dockercfg", "stringData": {".dockercfg": "a"}}, "data[.dockercfg]"),
         (SERVICE, {"spec": {"ports": [{"name": "a", "port": 80}, {"name": "b", "port": 80}]}}, "spec.ports[1]"),
+        (SECRET, {"stringData": {"..": "a"}}, "data[..]"),
+        (SERVICE, {"spec": {"ports": [{"port": 80, "nodePort": 30000}]}}, "spec.ports[0].nodePort"),
+        (SERVICE, {"spec": {"ports": [{"port": 80, "targetPort": 99999}]}}, "spec.ports[0].targetPort"),
+        (SERVICE, {"spec": {"selector": {"a": "b c"}}}, "spec.selector"),
+        (POD_DISRUPTION_BUDGET, {"spec": {"minAvailable": "150%"}}, "spec.minAvailable"),
+        (POD, {"spec": {"activeDeadlineSeconds": -1}}, "spec.activeDeadlineSeconds"),
+        (POD, {"spec": {"nodeSelector": {"a b": "c"}}}, "spec.nodeSelector"),
+        (POD, {"spec": {"volumes": [{"emptyDir": {}, "hostPath": {"path": "/"}}]}}, "spec.volumes[0].hostPath"),
         (POD, {"spec": {"dnsPolicy": "None"}}, "spec.dnsConfig"),
         (
             POD,
@@ -226,3 +235,24 @@ async def test_a_claim_template_can_be_written_back_with_an_empty_status(api: Ap
     obj, claim = valid(STATEFUL_SET), {"metadata": {"name": "a"}, **VALID[PERSISTENT_VOLUME_CLAIM]}
     await api.post(STATEFUL_SET.path("default"), obj | {"spec": obj["spec"] | {"volumeClaimTemplates": [claim]}})
     await api.patch(STATEFUL_SET.path("default", "a"), {"spec": {"volumeClaimTemplates": [claim | {"status": {}}]}})
+
+
+@pytest.mark.parametrize(
+    ("container", "field"),
+    [
+        ({"volumeMounts": [{"name": "v"}]}, "volumeMounts[0].mountPath"),
+        ({"volumeMounts": [{"name": "v", "mountPath": "/a"}] * 2}, "volumeMounts[1].mountPath"),
+        ({"env": [{"valueFrom": {"fieldRef": {"fieldPath": "a"}}}]}, "env[0].valueFrom.fieldRef.fieldPath"),
+        ({"ports": [{"name": "a"}, {"name": "a"}]}, "ports[1].name"),
+        ({"resources": {"limits": {"gpu": "1"}}}, "resources.limits[gpu]"),
+    ],
+)
+async def test_invalid_fields_of_a_container_are_rejected(api: Api, container: dict[str, Any], field: str) -> None:
+    error = await api.post(POD.path("default"), valid(POD) | {"spec": {"containers": [container]}}, expect=422)
+    assert f"spec.containers[0].{field}" in [cause["field"] for cause in error["details"]["causes"]]
+
+
+async def test_the_node_selector_of_a_gated_pod_can_only_gain_labels(api: Api) -> None:
+    await api.post(POD.path("default"), pod("a", schedulingGates=[{"name": "a"}]))
+    for selector, status in (({"a": "b"}, 200), ({"c": "d"}, 200), ({"a": "c"}, 422)):
+        await api.patch(POD.path("default", "a"), {"spec": {"nodeSelector": selector}}, expect=status)

@@ -18,6 +18,7 @@ _KEY_RULE = (
     "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  "
     "or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')"
 )
+_DOT_RULE = "must not be '.' or start with '..'"
 _REQUIRED_KEYS = {
     "kubernetes.io/dockercfg": (".dockercfg",),
     "kubernetes.io/dockerconfigjson": (".dockerconfigjson",),
@@ -59,10 +60,10 @@ def secrets() -> Strategy:
 
 def _check_data(obj: Object, fields: tuple[str, ...]) -> list[Cause]:
     causes = [
-        Cause.invalid(f"{field}[{key}]", key, _KEY_RULE)
+        Cause.invalid(f"{field}[{key}]", key, _DOT_RULE if _KEY.fullmatch(key) else _KEY_RULE)
         for field in fields
         for key in obj.get(field) or {}
-        if not _KEY.fullmatch(key)
+        if not _KEY.fullmatch(key) or key == "." or key.startswith("..")  # a key becomes the name of a file
     ]
     if sum(_size_bytes(obj, field) for field in fields) > _BYTES_MAX:
         causes.append(Cause("", "FieldValueTooLong", f"Too long: must have at most {_BYTES_MAX} bytes"))

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import copy
 import math
+import re
+from collections.abc import Iterator
 
 from ha.controlplane.apiserver.access.pods import keep_credentials
 from ha.controlplane.apiserver.messages import omit_empty
 from ha.controlplane.apiserver.strategy import Fields, Strategy
-from ha.controlplane.apiserver.validation import check_name
+from ha.controlplane.apiserver.validation import check_labels, check_name
 from ha.kube import errors
 from ha.kube.errors import Cause
 from ha.kube.kinds import POD, Object
+from ha.kube.node_affinity import REQUIRED
 from ha.kube.quantity import parse_quantity
+from ha.kube.selectors import SelectorError, from_node_selector_requirements
 
 _PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
@@ -27,6 +31,11 @@ _GATED = {
     "reason": "SchedulingGated",
     "message": "Scheduling is blocked due to non-empty scheduling gates",
 }
+_VARIABLE_FIELDS = re.compile(
+    r"metadata\.(name|namespace|uid|(labels|annotations)\['.+'\])|spec\.(nodeName|serviceAccountName)"
+    r"|status\.(host|pod)IPs?"
+)
+_RESOURCES = re.compile(r"cpu|memory|ephemeral-storage|hugepages-.+|.+/.+")
 _HANDLERS = ("exec", "grpc", "httpGet", "tcpSocket")
 _RESTART_POLICIES = ("Always", "Never", "OnFailure")
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
@@ -144,6 +153,7 @@ def _validate_update(new: Object, old: Object) -> list[Cause]:
     gates = before.get("schedulingGates")
     if gates and all(gate in gates for gate in masked.get("schedulingGates") or ()):
         masked["schedulingGates"] = gates
+        _undo_narrower_selector(masked, before)
     tolerations = before.get("tolerations") or []
     if all(t in (masked.get("tolerations") or []) for t in tolerations):
         masked["tolerations"] = tolerations
@@ -155,6 +165,13 @@ def _validate_update(new: Object, old: Object) -> list[Cause]:
             return [Cause.invalid("spec.activeDeadlineSeconds", deadline_s, text)]
         masked["activeDeadlineSeconds"] = before["activeDeadlineSeconds"]
     return [] if masked == before else [Cause.forbidden("spec", _FROZEN)]
+
+
+def _undo_narrower_selector(spec: Object, before: Object) -> None:
+    """The node selector of a gated Pod may gain labels."""
+    if before.get("nodeSelector", {}).items() < spec.get("nodeSelector", {}).items():
+        del spec["nodeSelector"]
+        spec |= {"nodeSelector": before["nodeSelector"]} if "nodeSelector" in before else {}
 
 
 def _grace_period_s(pod: Object, requested_s: int | None) -> int:
@@ -232,7 +249,10 @@ def check_pod_spec(spec: Object, path: str) -> list[Cause]:
     for field in ("containers", "initContainers"):
         for i, container in enumerate(spec.get(field) or []):
             causes += _check_container(container, f"{path}.{field}[{i}]", names)
-    causes += _check_volumes(spec, path) + _check_dns(spec, path)
+    causes += [*_check_volumes(spec, path), *_check_mounts(spec, path), *_check_dns(spec, path)]
+    causes += _check_placement(spec, path)
+    if (deadline_s := spec.get("activeDeadlineSeconds", 1)) < 1:
+        causes.append(Cause.invalid(f"{path}.activeDeadlineSeconds", deadline_s, "must be greater than 0"))
     if spec["restartPolicy"] not in _RESTART_POLICIES:
         causes.append(Cause.unsupported(f"{path}.restartPolicy", spec["restartPolicy"], _RESTART_POLICIES))
     if spec["terminationGracePeriodSeconds"] < 0:
@@ -262,13 +282,39 @@ def _check_volumes(spec: Object, path: str) -> list[Cause]:
             for j, item in enumerate(volume.get(source, {}).get("items", ()))
             if (file := item.get("path", "")).startswith("/") or ".." in file.split("/")
         ]
-    return causes + [
-        Cause.not_found(f"{path}.{field}[{i}].volumeMounts[{j}].name", mount.get("name", ""))
-        for field in ("containers", "initContainers")
-        for i, container in enumerate(spec.get(field) or [])
-        for j, mount in enumerate(container.get("volumeMounts") or [])
-        if mount.get("name") not in names
-    ]
+        causes += [
+            Cause.forbidden(f"{path}.volumes[{i}].{source}", "may not specify more than 1 volume type")
+            for source in sorted(volume.keys() - {"name"})[1:]
+        ]
+    return causes
+
+
+def _check_mounts(spec: Object, path: str) -> Iterator[Cause]:
+    volumes = {volume.get("name") for volume in spec.get("volumes") or []}
+    for field in ("containers", "initContainers"):
+        for i, container in enumerate(spec.get(field) or []):
+            targets = set()
+            for j, mount in enumerate(container.get("volumeMounts") or []):
+                at, target = f"{path}.{field}[{i}].volumeMounts[{j}]", mount.get("mountPath")
+                if mount.get("name") not in volumes:
+                    yield Cause.not_found(f"{at}.name", mount.get("name", ""))
+                if not target:
+                    yield Cause.required(f"{at}.mountPath")
+                elif target in targets:
+                    yield Cause.invalid(f"{at}.mountPath", target, "must be unique")
+                targets.add(target)
+
+
+def _check_placement(spec: Object, path: str) -> list[Cause]:
+    causes = check_labels(f"{path}.nodeSelector", spec.get("nodeSelector") or {})
+    required = spec.get("affinity", {}).get("nodeAffinity", {}).get(REQUIRED, {})
+    for i, term in enumerate(required.get("nodeSelectorTerms", ())):
+        try:
+            from_node_selector_requirements(term.get("matchExpressions", ()))
+        except SelectorError as error:
+            field = f"{path}.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms[{i}].matchExpressions"
+            causes.append(Cause.invalid(field, term["matchExpressions"], str(error)))
+    return causes
 
 
 def _check_dns(spec: Object, path: str) -> list[Cause]:
@@ -309,24 +355,33 @@ def _check_container(container: Object, path: str, names: set[str]) -> list[Caus
     causes += [cause for p in _PROBES if p in container for cause in _check_probe(container[p], f"{path}.{p}")]
     causes += _check_resources(container["resources"], f"{path}.resources")
     for i, variable in enumerate(container.get("env") or []):
-        if not variable.get("name"):
-            causes.append(Cause.required(f"{path}.env[{i}].name"))
-        if variable.get("value") and "valueFrom" in variable:
-            causes.append(
-                Cause.invalid(f"{path}.env[{i}].valueFrom", "", "may not be specified when `value` is not empty")
-            )
+        causes += _check_variable(variable, f"{path}.env[{i}]")
+    port_names: set[str] = set()
     for i, port in enumerate(container.get("ports") or []):
-        causes += _check_container_port(port, f"{path}.ports[{i}]")
+        causes += _check_container_port(port, f"{path}.ports[{i}]", port_names)
     return causes
 
 
-def _check_container_port(port: Object, path: str) -> list[Cause]:
+def _check_variable(variable: Object, path: str) -> Iterator[Cause]:
+    if not variable.get("name"):
+        yield Cause.required(f"{path}.name")
+    if variable.get("value") and "valueFrom" in variable:
+        yield Cause.invalid(f"{path}.valueFrom", "", "may not be specified when `value` is not empty")
+    reference = variable.get("valueFrom", {}).get("fieldRef")
+    if reference is not None and not _VARIABLE_FIELDS.fullmatch(field := reference.get("fieldPath", "")):
+        yield Cause.invalid(f"{path}.valueFrom.fieldRef.fieldPath", field, f"field label not supported: {field}")
+
+
+def _check_container_port(port: Object, path: str, names: set[str]) -> list[Cause]:
     number, field = port.get("containerPort"), f"{path}.containerPort"
     causes = [Cause.required(field)] if number is None else _check_port(field, number)
     if port["protocol"] not in ("", *_PROTOCOLS):
         causes.append(Cause.unsupported(f"{path}.protocol", port["protocol"], _PROTOCOLS))
     if len(port.get("name", "")) > _PORT_NAME_MAX:
         causes.append(Cause.invalid(f"{path}.name", port["name"], f"must be no more than {_PORT_NAME_MAX} characters"))
+    if name := port.get("name"):
+        causes += [Cause.duplicate(f"{path}.name", name)] if name in names else []
+        names.add(name)
     return causes
 
 
@@ -358,6 +413,12 @@ def _check_resources(resources: Object, path: str) -> list[Cause]:
         for field, amounts in (("limits", limits), ("requests", requests))
         for name, amount in amounts.items()
         if parse_quantity(amount) < 0
+    ]
+    causes += [
+        Cause.invalid(f"{path}.{field}[{name}]", name, "must be a standard resource for containers")
+        for field, amounts in (("limits", limits), ("requests", requests))
+        for name in amounts
+        if not _RESOURCES.fullmatch(name)
     ]
     return causes + [
         Cause.invalid(f"{path}.requests", str(amount), f"must be less than or equal to {name} limit of {limits[name]}")

@@ -42,6 +42,11 @@ def _validate(budget: Object) -> list[Cause]:
         if field in spec
         for cause in check_int_or_percent(f"spec.{field}", spec[field])
     ]
+    causes += [
+        Cause.invalid(f"spec.{field}", value, "must not be greater than 100%")
+        for field in ("minAvailable", "maxUnavailable")
+        if not causes and isinstance(value := spec.get(field), str) and int(value.removesuffix("%")) > 100
+    ]
     if (policy := spec.get("unhealthyPodEvictionPolicy", _POLICIES[0])) not in _POLICIES:
         causes.append(Cause.unsupported("spec.unhealthyPodEvictionPolicy", policy, _POLICIES))
     selector = spec.get("selector") or {}

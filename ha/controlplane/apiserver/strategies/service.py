@@ -16,7 +16,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ha.controlplane.apiserver.messages import omit_empty
 from ha.controlplane.apiserver.strategy import Fields, Strategy
-from ha.controlplane.apiserver.validation import check_ip, check_name
+from ha.controlplane.apiserver.validation import check_ip, check_labels, check_name
 from ha.kube.errors import Cause
 from ha.kube.kinds import ENDPOINT_SLICE, ENDPOINTS, SERVICE, Object
 from ha.world import Random
@@ -157,6 +157,12 @@ def _validate_service(service: Object, network: IPv4Network) -> list[Cause]:
         causes += _check_cluster_ip(ip, network)
     for i, external_ip in enumerate(spec.get("externalIPs") or []):
         causes += check_ip(f"spec.externalIPs[{i}]", external_ip)
+    causes += [
+        Cause.forbidden(f"spec.ports[{i}].nodePort", "may not be used when `type` is 'ClusterIP'")
+        for i, port in enumerate(ports)
+        if port.get("nodePort") and spec["type"] == "ClusterIP"
+    ]
+    causes += check_labels("spec.selector", spec.get("selector") or {})
     return causes + _find_duplicate_ports(ports) + _check_traffic(spec)
 
 
@@ -196,9 +202,9 @@ def _check_port(port: Object, path: str, names: set[str], *, named: bool) -> lis
         names.add(name)
     elif named:
         causes.append(Cause.required(f"{path}.name"))
-    number = port.get("port", 0)
-    if not 0 < number < 65536:
-        causes.append(Cause.invalid(f"{path}.port", number, "must be between 1 and 65535, inclusive"))
+    for field in ("port", "targetPort"):
+        if isinstance(number := port.get(field, 0), int) and not 0 < number < 65536:
+            causes.append(Cause.invalid(f"{path}.{field}", number, "must be between 1 and 65535, inclusive"))
     if port["protocol"] not in _PROTOCOLS:
         causes.append(Cause.unsupported(f"{path}.protocol", port["protocol"], _PROTOCOLS))
     node_port = port.get("nodePort")
