@@ -70,7 +70,8 @@ class NodeRegistration:
         status = self._status(node)
         stale = trio.current_time() - self._reported_s >= self._config.node_status_report_s
         if stale or _differs(node.get("status") or {}, status):
-            name = self._config.node_name
+            name, shown = self._config.node_name, (node.get("status") or {}).get("allocatable") or {}
+            status["allocatable"] = dict.fromkeys(shown) | status["allocatable"]  # null removes a resource
             node = await self._client.patch(NODE, name, None, {"status": status}, subresource="status")
             self._reported_s = trio.current_time()
         self.node = node
@@ -132,7 +133,9 @@ class NodeRegistration:
         ]
         if config.cloud_provider:  # keep the addresses that the cloud-controller-manager has set
             addresses = (node.get("status") or {}).get("addresses") or addresses
+        capacity = (node.get("status") or {}).get("capacity") or {}
         resources = {
+            **{name: amount for name, amount in capacity.items() if "/" in name},  # advertised by an administrator
             "cpu": canonical_quantity(config.cpu or str(system.cpus)),
             "memory": canonical_quantity(f"{system.memory_bytes // 1024}Ki"),
             "pods": str(config.max_pods),

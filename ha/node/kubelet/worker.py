@@ -73,6 +73,18 @@ _START_RETRY_S = 1.0
 """Minimum delay before a container that failed to start is tried again."""
 
 
+class _MountError(Exception):
+    """A volume cannot be prepared, for example because its Secret does not exist."""
+
+
+_WAITING_REASONS: dict[type[Exception], str] = {
+    _MountError: "ContainerCreating",
+    ContainerStartError: "CreateContainerError",
+    **dict.fromkeys((ImagePullError, UnknownImageError), "ErrImagePull"),
+    **dict.fromkeys((ApiError, HttpError, InputError, OSError), "CreateContainerConfigError"),
+}
+
+
 class PodWorker:
     """Runs one pod. `is_static`: the pod comes from the kubelet's own manifests, not from the API."""
 
@@ -292,12 +304,9 @@ class PodWorker:
             program, config = component or (_CONTAINER, await self._container_config(container))
             initial_results(container)  # fails for malformed probes
             hooks = [parse_handler(hook, container, "") for hook in hooks_of(container)]  # fails for malformed hooks
-        except (ImagePullError, UnknownImageError) as error:
-            return self._start_failed(state, "ErrImagePull", str(error))
-        except (ApiError, HttpError, InputError, OSError) as error:
-            return self._start_failed(state, "CreateContainerConfigError", str(error))
-        except ContainerStartError as error:
-            return self._start_failed(state, "CreateContainerError", str(error))
+        except tuple(_WAITING_REASONS) as error:
+            reason = next(reason for type_, reason in _WAITING_REASONS.items() if isinstance(error, type_))
+            return self._start_failed(state, reason, str(error))
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             return self._start_failed(state, "CreateContainerConfigError", f"malformed container: {error!r}")
         try:
@@ -328,7 +337,10 @@ class PodWorker:
         inputs = self._inputs()
         services = {} if self._names is None else await self._names.environment(self.pod)
         environment = await inputs.environment(container, services)
-        mounts = await inputs.mounts(container, environment)
+        try:
+            mounts = await inputs.mounts(container, environment)
+        except InputError as error:
+            raise _MountError(str(error)) from error
         security = self.pod["spec"].get("securityContext", {}) | container.get("securityContext", {})
         config = ha.node.container.Config(
             host_name=host_name(self.pod),
@@ -363,7 +375,7 @@ class PodWorker:
 
     def _start_failed(self, state: ContainerState, reason: str, message: str) -> bool:
         if state.start_error != (reason, message):
-            self._warn("Failed", f"{reason}: {message}")
+            self._warn("FailedMount" if reason == _WAITING_REASONS[_MountError] else "Failed", f"{reason}: {message}")
         state.start_error = reason, message
         state.retry_at_s = trio.current_time() + _START_RETRY_S
         self._host.log("container not started", pod=self.pod["metadata"]["name"], error=message)

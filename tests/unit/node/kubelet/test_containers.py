@@ -166,6 +166,7 @@ async def test_unsupported_volume_is_reported(cluster: Cluster, volume: Object) 
     cluster.add_pod("web", containers=[container], volumes=[{"name": "v", **volume}])
     await trio.sleep(2)
     assert next(iter(volume)) in cluster.container("web")["state"]["waiting"]["message"]
+    assert [event["reason"] for event in cluster.api.list(EVENT)] == ["FailedMount"]
     assert cluster.processes("n1") == []
 
 

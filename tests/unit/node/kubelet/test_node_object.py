@@ -103,6 +103,17 @@ async def test_node_corrects_its_unknown_conditions(cluster: Cluster) -> None:
     assert conditions(cluster.api.get(NODE, "n1"))["Ready"] == "True"
 
 
+async def test_an_advertised_resource_is_allocatable_until_it_is_removed(cluster: Cluster) -> None:
+    await cluster.boot("n1")
+    await trio.sleep(1)
+    capacity = cluster.api.get(NODE, "n1")["status"]["capacity"]
+    for wanted in (capacity | {"example.com/dongle": "4"}, capacity):
+        node = cluster.api.get(NODE, "n1")
+        cluster.api.put(NODE, {**node, "status": {**node["status"], "capacity": wanted}})
+        await trio.sleep(11)
+        assert cluster.api.get(NODE, "n1")["status"]["allocatable"] == wanted
+
+
 class Relay:
     """A load balancer that keeps frozen connections open and relays new ones."""
 
