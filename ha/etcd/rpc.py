@@ -90,8 +90,8 @@ _UNSUPPORTED = {
     "Maintenance/MoveLeader": "the leader cannot be moved",
     "Maintenance/Downgrade": "the version cannot be changed",
 }
-_AUTH = """AuthEnable AuthDisable Authenticate UserAdd UserGet UserList UserDelete UserChangePassword UserGrantRole
-    UserRevokeRole RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission"""
+_AUTH = """AuthEnable AuthDisable Authenticate UserAdd UserGet UserDelete UserChangePassword UserGrantRole
+    UserRevokeRole RoleAdd RoleGet RoleDelete RoleGrantPermission RoleRevokePermission"""
 
 
 _BLOB_BYTES = 64 << 10
@@ -114,6 +114,8 @@ class Rpc:
             "Maintenance/Snapshot": self._snapshot,
             "Maintenance/Defragment": self._unary(EmptyRequest, self._defragment),
             "Auth/AuthStatus": self._unary(EmptyRequest, self._auth_status),
+            "Auth/RoleList": self._unary(EmptyRequest, self._list_nothing),
+            "Auth/UserList": self._unary(EmptyRequest, self._list_nothing),
             **{name: self._translated(*translation) for name, translation in _TRANSLATED.items()},
             **{name: _unsupported(message) for name, message in _UNSUPPORTED.items()},
             **{f"Auth/{name}": _unsupported("authentication is not supported") for name in _AUTH.split()},
@@ -240,6 +242,10 @@ class Rpc:
 
     async def _defragment(self, _request: EmptyRequest) -> HeaderResponse:
         return HeaderResponse()
+
+    async def _list_nothing(self, _request: EmptyRequest) -> HeaderResponse:
+        """Return an empty list: there are no users and no roles."""
+        return HeaderResponse(self._header(self._service.revision))
 
     async def _auth_status(self, _request: EmptyRequest) -> HeaderResponse:
         return AuthStatusResponse(self._header(self._service.revision), enabled=False, auth_revision=1)

@@ -78,6 +78,8 @@ COMMANDS: list[tuple[str, str]] = [
     ("alarm list", ""),
     ("alarm disarm", ""),
     ("auth status", ""),
+    ("user list", ""),
+    ("role list", ""),
     ("member list -w table", ""),
     ("endpoint status -w table", ""),
     ("endpoint health", ""),
