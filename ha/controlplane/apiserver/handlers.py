@@ -34,7 +34,7 @@ from ha.controlplane.apiserver.ownership import Manager, apply
 from ha.controlplane.apiserver.patching import parse_patch
 from ha.controlplane.apiserver.pod_security import ENFORCE
 from ha.controlplane.apiserver.proxying import Proxy
-from ha.controlplane.apiserver.reading import Reader
+from ha.controlplane.apiserver.reading import Reader, initializing
 from ha.controlplane.apiserver.registry import Part, Registry, Transform, WriteResult
 from ha.controlplane.apiserver.representation import Representation, make_representation
 from ha.controlplane.apiserver.routing import Route
@@ -108,7 +108,7 @@ class Handlers:
             return await self._post_review(request, route)
         strategy = self._registry.strategies.get(route.kind)
         if strategy is None:  # its definition changed during authorization
-            raise errors.no_such_resource()
+            raise initializing()
         response = await self._verbs[verb](request, strategy, route)
         if strategy.deprecation and isinstance(response, Response):
             response = add_warnings(response, [strategy.deprecation])

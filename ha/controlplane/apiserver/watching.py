@@ -49,6 +49,8 @@ class Watches:
         position = parse_revision(options.resource_version)
         if options.resource_version == "" and not await self._reader.catch_up():
             raise errors.service_unavailable("the watch cache does not keep up with the store")
+        if strategy.kind not in self.cache.caches:  # its definition changed meanwhile
+            raise initializing()
         timeout_s = options.timeout_s or round(_TIMEOUT_MIN_S * (1 + self._random.random()))
         return Watcher(self, strategy, selection, options, representation, position, timeout_s)
 

@@ -238,3 +238,18 @@ async def test_definitions_can_be_deleted_together(world: FakeWorld) -> None:
 async def test_an_established_definition_keeps_its_accepted_names(api: Api) -> None:
     await establish(api)
     await api.patch(f"{DEFINITIONS}/{NAME}/status", {"status": {"acceptedNames": None}}, expect=422)
+
+
+async def test_a_watch_is_retried_if_its_definition_changes_while_it_opens(world: FakeWorld) -> None:
+    async def watch() -> None:
+        await slow.get(f"{CRONTABS}?watch=true", expect=429)
+
+    machine = EtcdMachine()
+    async with api_server(world, machine=machine) as api, api_server(world, machine=machine, node="cp-2") as slow:
+        await establish(api)
+        await slow.get(CRONTABS)
+        slow.etcd.read_delay_s = 1
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(watch)
+            await trio.sleep(0.5)
+            await api.patch(f"{DEFINITIONS}/{NAME}", {"spec": {"names": {"categories": ["other"]}}})
