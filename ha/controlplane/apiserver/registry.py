@@ -416,8 +416,7 @@ class Registry:
 
     async def find(self, strategy: Strategy, key: str) -> tuple[Stored | None, bool]:
         """Return an object, and whether it comes from the cache and may be outdated."""
-        cache = self._cache.caches.get(strategy.kind)  # a custom kind may be removed during a request
-        if self._cache.synced and cache is not None:
+        if self._cache.synced and (cache := self._cache.caches.get(strategy.kind)):  # a custom kind may be gone
             entry = cache.get(key.removeprefix(strategy.kind.prefix))
             if entry is not None:
                 return Stored(key, entry.raw, entry.revision), True

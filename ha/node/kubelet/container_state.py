@@ -6,7 +6,21 @@ from dataclasses import dataclass
 
 import trio
 
+from ha.http import HttpError
+from ha.kube.errors import ApiError
+from ha.node.images import UnknownImageError
+from ha.node.kubelet.inputs import InputError, MountError
+from ha.node.kubelet.pods import ImagePullError
 from ha.node.kubelet.probes import ProbeResults
+from ha.node.runtime import ContainerStartError
+
+WAITING_REASONS: dict[type[Exception], str] = {
+    MountError: "ContainerCreating",
+    ContainerStartError: "CreateContainerError",
+    **dict.fromkeys((ImagePullError, UnknownImageError), "ErrImagePull"),
+    **dict.fromkeys((ApiError, HttpError, InputError, OSError), "CreateContainerConfigError"),
+}
+"""The reason in the status of a container that did not start, by error. The first match applies."""
 
 
 @dataclass(slots=True)

@@ -46,6 +46,10 @@ class InputError(Exception):
     """The manifest refers to something that does not exist (``CreateContainerConfigError``)."""
 
 
+class MountError(InputError):
+    """A volume cannot be prepared, for example because its Secret does not exist (``FailedMount``)."""
+
+
 def expand(text: str, variables: Mapping[str, str]) -> str:
     """Replace ``$(NAME)`` by the value of a variable, and ``$$`` by a dollar sign. Unknown names stay."""
     return _REFERENCE.sub(lambda m: variables.get(m[1], m[0]) if m[1] else "$", text)
@@ -177,7 +181,10 @@ class Inputs:
             name = mount["name"]
             if name not in volumes:
                 raise InputError(f"volume {name!r} not found")
-            source = await self._prepare(volumes[name])
+            try:
+                source = await self._prepare(volumes[name])
+            except InputError as error:
+                raise MountError(str(error)) from error
             if sub_path := mount.get("subPath") or expand(mount.get("subPathExpr", ""), environment):
                 if sub_path.startswith("/") or ".." in sub_path.split("/"):
                     raise InputError(f"subPath {sub_path!r} must be a relative path without '..'")

@@ -25,10 +25,10 @@ from ha.kube.kinds import POD, Object
 from ha.kube.meta import object_key
 from ha.kube.workqueue import Key
 from ha.node.container.programs import is_stand_in
-from ha.node.images import UnknownImageError, command_line
+from ha.node.images import command_line
 from ha.node.kubelet.config import Config
 from ha.node.kubelet.container_handlers import HandlerError, parse_handler
-from ha.node.kubelet.container_state import ContainerState, RestartBackoff
+from ha.node.kubelet.container_state import WAITING_REASONS, ContainerState, RestartBackoff
 from ha.node.kubelet.inputs import (
     CreateToken,
     FindClaim,
@@ -42,7 +42,6 @@ from ha.node.kubelet.inputs import (
     token_paths,
 )
 from ha.node.kubelet.pods import (
-    ImagePullError,
     component_of,
     containers,
     daemon_of,
@@ -71,18 +70,6 @@ _CONTAINER = "ha.node.container:serve"
 _TOKEN_CHECK_S = 30.0
 _START_RETRY_S = 1.0
 """Minimum delay before a container that failed to start is tried again."""
-
-
-class _MountError(Exception):
-    """A volume cannot be prepared, for example because its Secret does not exist."""
-
-
-_WAITING_REASONS: dict[type[Exception], str] = {
-    _MountError: "ContainerCreating",
-    ContainerStartError: "CreateContainerError",
-    **dict.fromkeys((ImagePullError, UnknownImageError), "ErrImagePull"),
-    **dict.fromkeys((ApiError, HttpError, InputError, OSError), "CreateContainerConfigError"),
-}
 
 
 class PodWorker:
@@ -304,8 +291,8 @@ class PodWorker:
             program, config = component or (_CONTAINER, await self._container_config(container))
             initial_results(container)  # fails for malformed probes
             hooks = [parse_handler(hook, container, "") for hook in hooks_of(container)]  # fails for malformed hooks
-        except tuple(_WAITING_REASONS) as error:
-            reason = next(reason for type_, reason in _WAITING_REASONS.items() if isinstance(error, type_))
+        except tuple(WAITING_REASONS) as error:
+            reason = next(reason for type_, reason in WAITING_REASONS.items() if isinstance(error, type_))
             return self._start_failed(state, reason, str(error))
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             return self._start_failed(state, "CreateContainerConfigError", f"malformed container: {error!r}")
@@ -337,10 +324,7 @@ class PodWorker:
         inputs = self._inputs()
         services = {} if self._names is None else await self._names.environment(self.pod)
         environment = await inputs.environment(container, services)
-        try:
-            mounts = await inputs.mounts(container, environment)
-        except InputError as error:
-            raise _MountError(str(error)) from error
+        mounts = await inputs.mounts(container, environment)
         security = self.pod["spec"].get("securityContext", {}) | container.get("securityContext", {})
         config = ha.node.container.Config(
             host_name=host_name(self.pod),
@@ -375,7 +359,7 @@ class PodWorker:
 
     def _start_failed(self, state: ContainerState, reason: str, message: str) -> bool:
         if state.start_error != (reason, message):
-            self._warn("FailedMount" if reason == _WAITING_REASONS[_MountError] else "Failed", f"{reason}: {message}")
+            self._warn("FailedMount" if reason == "ContainerCreating" else "Failed", f"{reason}: {message}")
         state.start_error = reason, message
         state.retry_at_s = trio.current_time() + _START_RETRY_S
         self._host.log("container not started", pod=self.pod["metadata"]["name"], error=message)
