@@ -67,7 +67,13 @@ PORTS = [{"name": "http", "containerPort": 80}]
 CONTAINER = {"name": "c", "image": "i", "ports": PORTS, "readinessProbe": PROBE, "resources": RESOURCES}
 TEMPLATE = deployment("d")["spec"]["template"]
 TASK = {"template": {"spec": {**TEMPLATE["spec"], "restartPolicy": "Never"}}}
-REQUEST = b64encode(b"-----BEGIN CERTIFICATE REQUEST-----\nYQ==\n-----END CERTIFICATE REQUEST-----\n").decode()
+REQUEST = b64encode(b"""\
+-----BEGIN CERTIFICATE REQUEST-----
+MIGNMEECAQAwDjEMMAoGA1UEAwwDYW5uMCowBQYDK2VwAyEA23QVapGSR0KrqM+t
+cP25bcME+Ct8iU55nJwwAFTymLKgADAFBgMrZXADQQAmsQuFosa/TT1WjG5c4mIN
+1mLSw2PvY6wE4/ex1YFP7e7aoGGUkCI5a9IJhAryFFLG3U/NM+BGyw6k2CSqfrMH
+-----END CERTIFICATE REQUEST-----
+""").decode()
 MODES = ["ReadWriteOnce"]
 PATH = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}
 TARGET = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}

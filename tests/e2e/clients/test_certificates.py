@@ -56,11 +56,15 @@ def test_only_an_approved_request_gets_a_certificate(kubectl: Client, name: str,
     assert (user["username"], user["groups"]) == ("ann", ["developers", "system:authenticated"])
 
 
+def test_request_that_clients_cannot_parse_is_rejected(kubectl: Client, name: str) -> None:
+    with pytest.raises(AssertionError, match=r"spec\.request: Invalid value"):
+        _request(kubectl, name, b"-----BEGIN CERTIFICATE REQUEST-----\nYQ==\n-----END CERTIFICATE REQUEST-----\n")
+
+
 def test_invalid_request_fails(kubectl: Client, name: str) -> None:
     cases = {
         f"{name}-master": (_pem("CN=ann,O=system:masters"), "client auth"),
         f"{name}-server": (_pem("CN=ann"), "server auth"),
-        f"{name}-garbage": (b"-----BEGIN CERTIFICATE REQUEST-----\ngarbage", "client auth"),
     }
     for each, (pem, usage) in cases.items():
         _request(kubectl, each, pem, usage)

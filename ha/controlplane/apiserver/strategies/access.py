@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from base64 import b64decode
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -22,7 +21,6 @@ from ha.kube.kinds import (
 from ha.kube.selectors import SelectorError, from_label_selector
 
 _GROUP = "rbac.authorization.k8s.io"
-_REQUEST_PEM = re.compile(rb"^-----BEGIN CERTIFICATE REQUEST-----", re.MULTILINE)
 _SUBJECTS = ("ServiceAccount", "User", "Group")
 
 
@@ -152,13 +150,26 @@ def _prepare_request(request: Object) -> None:
 def _validate_request(request: Object) -> list[Cause]:
     spec = request["spec"]
     causes = [Cause.required(f"spec.{field}") for field in ("request", "usages") if not spec.get(field)]
-    if spec.get("request") and not _REQUEST_PEM.search(b64decode(spec["request"])):
-        causes.append(Cause.invalid("spec.request", "", "PEM block type must be CERTIFICATE REQUEST"))
+    if spec.get("request") and (problem := _pem_problem(b64decode(spec["request"]))):
+        causes.append(Cause.invalid("spec.request", "", problem))
     signer = spec.get("signerName", "")
     if "/" not in signer:
         text = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
         causes.append(Cause.invalid("spec.signerName", signer, text) if signer else Cause.required("spec.signerName"))
     return causes
+
+
+def _pem_problem(pem: bytes) -> str:
+    """Return why clients could not parse a certificate request, or an empty string."""
+    from cryptography import x509  # noqa: PLC0415  (it needs much memory, and most clusters sign nothing)
+
+    if not pem.lstrip().startswith(b"-----BEGIN CERTIFICATE REQUEST-----"):
+        return "PEM block type must be CERTIFICATE REQUEST"
+    try:
+        x509.load_pem_x509_csr(pem)
+    except (ValueError, x509.InvalidVersion):
+        return "not a valid certificate request"
+    return ""
 
 
 def _keep_request(new: Object, old: Object) -> None:
