@@ -83,6 +83,7 @@ class _Watcher:
                 )
             if watch.ended is not None and watch.ended.compact_revision:
                 yield from self._check_compacted(watch, watch.ended)
+                self._position = max(self._position, watch.ended.compact_revision)  # these events cannot come
         if watches and isinstance(last, WatchEnded) and last.owed:
             yield from self._check_missing(watches[-1], last.at_s, last.owed, "complete", "never came")
 

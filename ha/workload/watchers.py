@@ -190,18 +190,19 @@ class ApiWatcher(Watcher):
         await self._client.aclose()
 
     async def _watch(self) -> None:
-        resumed, state = bool(self._position), None
+        resumed, state, position = bool(self._position), None, self._position
         if not resumed:
             found = await self._client.list(CONFIG_MAP, NAMESPACE, field_selector=self._field_selector)
             state = [_version(item) for item in found.items]
-            self._position = int(found.resource_version)
+            position = int(found.resource_version)
         async with self._client.watch(
             CONFIG_MAP,
             NAMESPACE,
-            resource_version=str(self._position),
+            resource_version=str(position),
             field_selector=self._field_selector,
             timeout_s=API_WATCH_S,
         ) as changes:
+            self._position = position  # not earlier: the watcher may be stopped before it has recorded the list
             self._record_begin("API", self._interest, resumed=resumed, state=state)
             async for change in changes:
                 self._receive(change)

@@ -124,6 +124,12 @@ def test_watch_ends_as_compacted_only_after_a_compaction() -> None:
     assert promises(WHOLE, story(3), store=[compact(3, 0, 1)]) == ["resumable"], "revision 3 was still readable"
 
 
+def test_compacted_events_are_not_owed() -> None:
+    story = Watcher().begin(2).send(event("b", 2)).end("compacted", compact_revision=5)
+    story.records.append(WatchEnded(workload="watch", client=0, number=1, at_s=9.0, reason="stopped", owed=5))
+    assert promises(WHOLE, story, store=[compact(5, 0, 1)]) == []
+
+
 def test_bookmark_comes_after_the_events_it_covers() -> None:
     assert promises(WHOLE, Watcher().begin(2).send(event("b", 2)).bookmark(3)) == ["bookmarkable"]
     late = Watcher().begin(2).send(event("b", 2)).bookmark(3).send(event("c", 3))
