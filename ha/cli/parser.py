@@ -235,7 +235,7 @@ def _replay(commands: _Commands[argparse.ArgumentParser]) -> None:
         "replay",
         help="simulate a scenario up to a given time, and inspect the cluster",
         description="Simulate a scenario up to a given time. Show the state of every component and the logs of the "
-        "etcd members side by side. Then read commands: step, logs, kubectl, what-if, continue, quit. "
+        "etcd members side by side. Then read commands: step, logs, raft, kubectl, what-if, continue, quit. "
         "They do not change the run. Exit code after continue: 0 passed, 1 failed, 2 bad input, 3 inconclusive.",
     )
     parser.add_argument("file", help="a scenario, such as one that ha fuzz wrote, a topology or an experiment")

@@ -30,6 +30,7 @@ from ha.cli.errors import CommandError
 from ha.cli.interrupts import is_interrupt
 from ha.cli.parser import add_fault_arguments
 from ha.cli.replay_kubectl import run_kubectl
+from ha.cli.replay_raft import raft_logs
 from ha.experiment.simulation import HungError, run_scenario
 from ha.experiment.steering import Steering
 from ha.live.observations import Observations
@@ -48,11 +49,12 @@ _STEP_S = 0.1
 _LOGS_S = 1.0
 _LINES_MAX = 40
 _COMPONENTS = get_args(Component)
-_PROMPT = "(step, logs, kubectl, what-if, continue, quit) "
+_PROMPT = "(step, logs, raft, kubectl, what-if, continue, quit) "
 _HELP = f"""\
 status                  show the state of the nodes
 step [TIME]             continue for TIME (default: {format_duration(_STEP_S)})
 logs [COMPONENT] [TIME] show the last TIME of the logs (default: etcd, {format_duration(_LOGS_S)})
+raft                    show the Raft logs of the etcd members side by side
 kubectl ARGUMENTS       read from an API server (--context NODE selects it)
 what-if FAULT TARGET    show the verdict with one more fault (options: what-if -h)
 continue                run to the end, and show the verdict
@@ -135,8 +137,8 @@ class _Session:
     def _execute(self, command: str, *words: str) -> bool:
         """Return whether the simulation continues. Raises ValueError or SpecError for a bad argument."""
         match command, words:
-            case "status", []:
-                show(self._state())
+            case "status" | "raft", []:
+                show(self._state() if command == "status" else raft_logs(self._world, self._topology))
                 return False
             case "step", ([] | [_]):
                 step_s = _positive_duration(words, _STEP_S)
@@ -171,6 +173,11 @@ class _Session:
         nodes = sorted(self._topology.names("control-plane"), key=lambda node: not self._runs_api_server(node))
         if not any(map(self._runs_api_server, nodes)):
             raise ValueError("no API server is running")
+        parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+        parser.add_argument("--context", nargs="?")
+        context = parser.parse_known_args(words)[0].context
+        if context in self._nodes and not self._runs_api_server(context):
+            raise ValueError(f"no API server is running on {context}")
 
         async def run() -> None:
             try:
@@ -194,7 +201,9 @@ class _Session:
         except SystemExit:  # argparse has printed the help or an error
             return False
         if not self._steering.has_load:
-            raise ValueError("what-if works only while the clients run (in the phase 'faults')")
+            start_s, end_s = self._steering.load_s
+            advice = f"start again with --until between {start_s:.3f}s and {end_s:.3f}s" if start_s else "step first"
+            raise ValueError(f"what-if works only in the phase 'faults'\n{advice}")
         if self._fork():
             self._steering.inject(fault)
         return self.is_fork

@@ -103,9 +103,14 @@ class Steering:
         run.injector.add([fault], load_s=run.experiment.duration_s)
 
     @property
+    def load_s(self) -> tuple[float, float]:
+        """The start and the end of the load, from the start of the simulation. Both are 0 until it starts."""
+        return self._start_s, self._start_s and self._start_s + self._run.experiment.duration_s
+
+    @property
     def has_load(self) -> bool:
         """Whether the load is running."""
-        return self._start_s > 0 and trio.current_time() < self._start_s + self._run.experiment.duration_s
+        return trio.current_time() < self.load_s[1]
 
     def _set_alarm(self, at_s: float) -> None:
         """Schedule `_advance` for `at_s`, and disable the previous alarm."""

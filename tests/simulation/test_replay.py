@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import sys
 from io import StringIO
@@ -49,7 +50,7 @@ def test_looking_around_does_not_change_the_run(
         return run, trace
 
     monkeypatch.setattr(replay, "run_scenario", recorded)
-    commands = "logs etcd 5s\nlogs nothing\nwhat-if pause etcd-leader\nstep 300ms\nstatus\nstep -1s\ncontinue\n"
+    commands = "logs etcd 5s\nlogs nothing\nwhat-if pause etcd-leader\nstep 300ms\nraft\nstatus\nstep -1s\ncontinue\n"
     monkeypatch.setattr(sys, "stdin", StringIO(commands))
     assert main(["replay", scenario, "--until", "1s"]) == errors.OK
     printed = capfd.readouterr().out
@@ -58,12 +59,25 @@ def test_looking_around_does_not_change_the_run(
     assert "faults in force: kill etcd-leader" in printed
     assert "none: the node is down" in printed
     assert "became leader at term 2" in printed
+    assert re.search(r"^2-\d+( +term 1){3}", printed, re.MULTILINE)
+    assert re.search(r"^\d+-\d+(?=.* - )(?=.*term 2)", printed, re.MULTILINE), "the dead member lacks the new term"
     assert "unknown component 'nothing'" in printed
     assert "not a positive duration" in printed
     what_if, original = (line for line in printed.splitlines() if "Passed" in line)
     assert "two of three etcd members" in what_if
     assert "two of three etcd members" not in original
     assert digests == [run_scenario(load_scenario(scenario, None).scenario, seed=3)[1].digest()]
+
+
+def test_the_logs_of_the_stock_engine_are_shown(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
+    topology = "{name: stock, nodes: [{role: etcd, count: 3}], etcd: {topology: external, engine: pysyncobj-stock}}"
+    path = tmp_path / "stock.yaml"
+    path.write_text(SCENARIO.replace("etcd-3", topology))
+    monkeypatch.setattr(sys, "stdin", StringIO("raft\n"))
+    assert main(["replay", str(path), "--until", "8s"]) == errors.OK
+    assert re.search(r"^2-\d+( +term \d){3}", capfd.readouterr().out, re.MULTILINE)
 
 
 def test_end_of_input_ends_the_simulation(
