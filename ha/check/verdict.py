@@ -104,7 +104,10 @@ def _violations(
     others = f" (and {_count(len(broken) - 1, 'more failed check')})" if broken[1:] else ""
     for claim in broken:
         what = "Limit broken" if claim.checker in _LIMITS else "Does not hold"
-        yield claim.checker, f"{what}: {claim.expectation}; measured: {claim.measured}{others}."
+        if claim.checker == "monitors":  # a monitor names the invariant itself
+            yield claim.checker, f"A monitor reports: {claim.measured}{others}."
+        else:
+            yield claim.checker, f"{what}: {claim.expectation}; measured: {claim.measured}{others}."
 
 
 def _missed(faults: Sequence[FaultRecord], planned: int) -> Iterator[str]:

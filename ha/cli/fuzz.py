@@ -130,9 +130,9 @@ async def _with_replay(workers: Workers, failure: Failure) -> Failure:
         return failure
     path = Path(failure.repro).with_suffix(".html")
     scenario = load_scenario(failure.repro, None).scenario
-    repeat = command(["run", failure.repro])
+    repeat, stop = command(["run", failure.repro]), command(["replay", failure.repro])
     try:
-        page, until_s = await workers.call(replay.simulate, scenario, repeat, family_section(failure.family))
+        page, until_s = await workers.call(replay.simulate, scenario, repeat, stop, family_section(failure.family))
     except WorkerLostError as error:
         print(f"ha: note: {path} was not written: {error}", file=sys.stderr)
         return failure

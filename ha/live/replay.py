@@ -78,8 +78,8 @@ def render(run: Run, appendix: Markup | None = None) -> str:
     return _page(run, span, shown, recording, appendix)
 
 
-def simulate(scenario: Scenario, repeat: str, appendix: Markup) -> tuple[str, float | None]:
-    """Simulate a scenario with its own seed. `repeat`: the command that repeats the run.
+def simulate(scenario: Scenario, repeat: str, stop: str, appendix: Markup) -> tuple[str, float | None]:
+    """Simulate a scenario with its own seed. `repeat` and `stop`: the commands ``ha run`` and ``ha replay`` for it.
 
     Return the replay page and the time of the violation, if any. The time is rounded up to a millisecond, and capped
     just before the cluster shuts down.
@@ -88,11 +88,16 @@ def simulate(scenario: Scenario, repeat: str, appendix: Markup) -> tuple[str, fl
 
     assert scenario.seed is not None
     run, _ = run_scenario(scenario, seed=scenario.seed, repeat=repeat)
-    page, violated_s = render(run, appendix), _violated_s(run, span_of(run))
+    span = span_of(run)
+    violated_s = _violated_s(run, span)
     if violated_s is None:
-        return page, None
+        return render(run, appendix), None
     last_s = [event.at_s - 0.001 for event in run.events if isinstance(event, PhaseEvent) and event.phase == "down"]
-    return page, ceil(min([violated_s, *last_s]) * 1000) / 1000
+    until_s = ceil(min([violated_s, *last_s]) * 1000) / 1000
+    note = f"This command counts from the start of the simulation: add {span.zero_s:.3f} s to a time of the player."
+    command = el("p", el("code", f"{stop} --until {until_s:.3f}s"))
+    section = el("section", el("h2", "Stop at the violation"), command, el("p", note, class_="note"))
+    return render(run, el("div", section, appendix)), until_s
 
 
 def _violated_s(run: Run, span: Span) -> float | None:

@@ -160,7 +160,8 @@ def _failure_lines(failure: Failure, command: Callable[[Sequence[str]], str]) ->
     if failure.repro is None:
         return lines
     size = f"{plural(failure.faults or 0, 'fault')} on {plural(failure.nodes or 0, 'node')}"
-    lines += _family_tree(failure.family)
+    if failure.family:
+        lines += ["  steps before shrinking, from the start of the load:", *_family_tree(failure.family)]
     shrunk = f"shrunk to {size} in {plural(failure.tried, 'run')}" if failure.tried else f"not shrunk: {size}"
     lines += [f"  {shrunk}", f"  {command(['run', failure.repro])}"]
     if failure.until_s is not None:
