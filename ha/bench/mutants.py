@@ -4,7 +4,7 @@ Each search is ``ha fuzz --mutant NAME`` on one core. Times are processor time, 
 the result. A search that finds nothing stops at the time limit. Its time is included in the figures.
 
 The reference is a search by whole runs, with the same clusters, clients and kinds of faults. Each of its cases boots,
-disturbs, heals and inspects a cluster, without monitors and small buffers. It runs in the first round only.
+disturbs, heals and inspects a cluster, without monitors, small buffers and hiccups. It runs in the first round only.
 """
 
 from __future__ import annotations

@@ -55,13 +55,18 @@ class Eviction:
 
 
 def violations(
-    events: Sequence[Event], faults: Sequence[FaultRecord], nodes: Sequence[NodeRecord], eviction: Eviction
+    events: Sequence[Event],
+    faults: Sequence[FaultRecord],
+    nodes: Sequence[NodeRecord],
+    eviction: Eviction,
+    *,
+    has_hiccups: bool = False,
 ) -> list[Violation]:
-    """`events` may be in any order."""
+    """`events` may be in any order. `has_hiccups`: responses may be lost at any time, also before the first fault."""
     ordered = sorted(events, key=lambda event: event.at_s)
     return [
         *_rebound(ordered),
-        *_overcommitted(ordered, min((fault.injected_s for fault in faults), default=inf)),
+        *_overcommitted(ordered, 0.0 if has_hiccups else min((fault.injected_s for fault in faults), default=inf)),
         *_on_two_nodes(ordered),
         *_identities_run_twice(ordered),
         *_not_replaced(ordered, faults, nodes, eviction),

@@ -144,7 +144,8 @@ def _control_plane(
         doubt = f"no response from {', '.join(unanswered)}" if unanswered else ""
         found = watch_cache.violations(events)
         yield _Finding("watch-cache", "after recovery the cache of every API server is current", found, doubt)
-    found = pods.violations(events, faults, observed.plan.records(), _eviction(timings))
+    has_hiccups = "hiccups" in scenario.experiment.internals
+    found = pods.violations(events, faults, observed.plan.records(), _eviction(timings), has_hiccups=has_hiccups)
     doubt = "the Deployments could not be read after recovery" if pods.deployments_unknown(events) else ""
     has_identities = any(workload.type == "stateful-set" for workload in scenario.experiment.workloads)
     if has_identities and not any(isinstance(event, PodRun) for event in events):

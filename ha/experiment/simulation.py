@@ -13,6 +13,7 @@ import msgspec
 from ha.cluster.cluster import NotReadyError
 from ha.cluster.plan import plan
 from ha.experiment.failures import unwrapped_errors
+from ha.experiment.hiccups import hiccups
 from ha.experiment.judge import judge
 from ha.experiment.monitors import monitored
 from ha.experiment.recording import Listener, Recording
@@ -97,6 +98,7 @@ def run_scenario(
             unwrapped_errors(),
             planted(scenario.mutant),
             small_buffers() if "small-buffers" in internals else nullcontext(),
+            hiccups(lambda: worlds[0].random("hiccups")) if "hiccups" in internals else nullcontext(),
             monitored(steering.findings) if has_monitors else nullcontext(),
         ):
             run = simulate(main, seed=seed)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ha.fuzz.paths import Path, Step
 from ha.fuzz.shapes import draw_topology, pick, unit_s
 from ha.fuzz.tasks import Space
-from ha.spec import Experiment, Scenario, Topology, Workload
+from ha.spec import Experiment, Internal, Scenario, Topology, Workload
 from ha.world import Random
 
 _CLAIM = (
@@ -41,6 +41,9 @@ def draw_root(space: Space, seed: int) -> Path:
     if is_small and shape.timings_name == "explicit":  # etcd must time out before API servers and clients do
         shape = replace(shape, timings=replace(shape.timings, store_request_timeout=1.5, client_timeout=2.0))
     workloads = _store_clients(random) if alone else _api_clients(random, is_scaled=seed % 2 == 1)
+    internals: list[Internal] = ["monitors", "small-buffers"] if is_small else ["monitors"]
+    if seed % 3:
+        internals.append("hiccups")
     experiment = Experiment(
         name=f"fuzz-{seed}",
         claim=_CLAIM,
@@ -50,7 +53,7 @@ def draw_root(space: Space, seed: int) -> Path:
         faults=[],
         missed_faults="ignored",
         observe_s=_OBSERVE_S,
-        internals=["monitors", "small-buffers"] if is_small else ["monitors"],
+        internals=internals,
     )
     past = Scenario(
         name=experiment.name, topology=shape, experiment=experiment, world="sim", seed=seed, mutant=space.mutant

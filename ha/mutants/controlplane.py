@@ -1,4 +1,4 @@
-"""Mutants of the API server, the load balancer, the scheduler and the controllers."""
+"""Mutants of the API server, the load balancer, the scheduler, the controllers and the proxy."""
 # ruff: noqa: SLF001  (mutants patch private code)
 
 from __future__ import annotations
@@ -19,12 +19,14 @@ from ha.controlplane.apiserver.watching import Watcher
 from ha.controlplane.controller_manager import endpoints
 from ha.controlplane.controller_manager.node_lifecycle import NodeLifecycleController
 from ha.controlplane.controller_manager.taint_eviction import TaintEvictionController
-from ha.controlplane.scheduler.cache import Cache, Resources
+from ha.controlplane.scheduler.cache import Cache, PodInfo, Resources
+from ha.controlplane.scheduler.scheduler import Scheduler
 from ha.etcd.errors import EtcdError
 from ha.kube.election import LeaderElector
 from ha.kube.errors import ApiError, service_unavailable
 from ha.kube.kinds import Object
 from ha.mutants import Patch, mutant
+from ha.node.proxy import table
 from ha.world import Stream
 
 
@@ -208,3 +210,31 @@ def _relabelled_object_stays() -> Sequence[Patch]:
 @mutant("unknown-outcome-unavailable", "kube-apiserver", "a write with an unknown outcome is refused with 503")
 def _unknown_outcome_unavailable() -> Sequence[Patch]:
     return [(store, "_api_error", lambda error, **_: service_unavailable(error.message))]
+
+
+@mutant(
+    "list-after-cache-timeout", "kube-apiserver", "a consistent list uses the cache even if the wait for it timed out"
+)
+def _list_after_cache_timeout() -> Sequence[Patch]:
+    original = Reader.catch_up
+
+    async def catch_up(self: Reader) -> bool:
+        return await original(self) or self._cache.synced
+
+    return [(Reader, "catch_up", catch_up)]
+
+
+@mutant("binding-forgotten", "kube-scheduler", "a Pod takes no room between its binding and the watch event of it")
+def _binding_forgotten() -> Sequence[Patch]:
+    original = Scheduler._bind
+
+    async def bind(self: Scheduler, pod: Object, info: PodInfo, node: str, begun_s: float) -> None:
+        await original(self, pod, info, node, begun_s)
+        self._cache.forget(info.uid)
+
+    return [(Scheduler, "_bind", bind)]
+
+
+@mutant("proxy-uses-unready", "kube-proxy", "connections also go to endpoints that are not ready")
+def _proxy_uses_unready() -> Sequence[Patch]:
+    return [(table, "_usable", lambda found, _node, **_: [one for one in found if not one.terminating])]

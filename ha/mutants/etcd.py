@@ -205,3 +205,13 @@ def _stale_transaction() -> Sequence[Patch]:
 @mutant("unknown-outcome-refused", "etcd", "a proposal with an unknown outcome is refused with 'no leader'")
 def _unknown_outcome_refused() -> Sequence[Patch]:
     return [(service, "TIMEOUT", NO_LEADER)]
+
+
+@mutant("expired-lease-renewed", "etcd", "a renewal succeeds although the revocation of the lease is under way")
+def _expired_lease_renewed() -> Sequence[Patch]:
+    original = Lessor.renew
+
+    def renew(self: Lessor, lease: int) -> int | None:
+        return original(self, lease) or self._machine.leases.ttls_s.get(lease)
+
+    return [(Lessor, "renew", renew)]

@@ -22,6 +22,7 @@ from ha.spec.vocabulary import (
     Engine,
     EtcdTopology,
     FaultName,
+    Internal,
     LoadBalancerEngine,
     MomentName,
     MutantName,
@@ -430,10 +431,11 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
         Liveness | None, Meta(description="The core that must serve while the rest is broken. Default: none.")
     ] = None
     internals: Annotated[
-        list[Literal["monitors", "small-buffers"]],
+        list[Internal],
         Meta(
             description="In the simulated world only. monitors: check invariants inside the components. small-buffers: "
-            "shrink buffers, batches and etcd's request timeout, so that a light load reaches these limits."
+            "shrink buffers, batches and etcd's request timeout, so that a light load reaches these limits. "
+            "hiccups: delay some watch events and reads, and lose some responses to writes."
         ),
     ] = []
 

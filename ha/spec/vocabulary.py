@@ -65,6 +65,7 @@ MomentName: TypeAlias = Literal["election", "snapshot-sent"]
 MutantName: TypeAlias = Literal[
     "acknowledge-before-sync",
     "apply-twice",
+    "binding-forgotten",
     "bookmark-one-ahead",
     "bound-pods-forgotten",
     "bound-twice",
@@ -74,13 +75,11 @@ MutantName: TypeAlias = Literal[
     "dead-backend-kept",
     "dead-pods-stay-ready",
     "degraded-connections-kept",
-    "memory-not-summed",
-    "relabelled-object-stays",
-    "unknown-outcome-unavailable",
     "deposed-leader-expires",
     "election-by-wall-clock",
     "empty-disk-votes",
     "eviction-never-comes",
+    "expired-lease-renewed",
     "forget-vote",
     "incarnation-not-counted",
     "inherited-lease-immortal",
@@ -90,16 +89,20 @@ MutantName: TypeAlias = Literal[
     "lease-keeps-keys",
     "lease-not-extended",
     "limit-counts-deleted-keys",
+    "list-after-cache-timeout",
     "list-from-stale-cache",
     "lost-compare",
+    "memory-not-summed",
     "old-connections-kept",
     "precondition-dropped",
     "previous-as-of-now",
     "progress-before-events",
+    "proxy-uses-unready",
     "quorum-of-half",
     "read-before-first-commit",
     "read-index-of-old-round",
     "read-index-reused",
+    "relabelled-object-stays",
     "revision-lost-in-snapshot",
     "rot-accepted",
     "skip-fsync",
@@ -116,6 +119,7 @@ MutantName: TypeAlias = Literal[
     "two-active",
     "unknown-outcome-refused",
     "unknown-outcome-retried",
+    "unknown-outcome-unavailable",
     "unready-endpoints",
     "unsynced-entries-counted",
     "version-forgotten",
@@ -171,6 +175,8 @@ SafetyChecker: TypeAlias = Literal[
 """Checkers of invariants, which hold in every run."""
 Checker: TypeAlias = Literal[SafetyChecker, "liveness", "availability", "recovery"]
 """All checkers. The last three check what an experiment expects."""
+Internal: TypeAlias = Literal["monitors", "small-buffers", "hiccups"]
+"""What a simulation can add to the components."""
 
 Phase: TypeAlias = Literal[
     "load_balancer_detection",

@@ -69,7 +69,7 @@ class Query:
 
 
 class _StoreQueries:
-    """Reads the keys of other workloads. It changes nothing, because their checkers must know every revision."""
+    """Reads the keys of other workloads. It changes no key, because their checkers must know every revision."""
 
     def __init__(self, context: Context, client: EtcdClient) -> None:
         self._client = client
@@ -78,10 +78,21 @@ class _StoreQueries:
 
     async def send(self) -> None:
         random = self._context.host.random
-        if random.random() < 0.5:
-            missing = f"{self._context.name}/{random.getrandbits(64):x}"
-            await self._client.txn([], [DeleteRangeRequest(missing.encode())])
-            return
+        await random.choices([self._read, self._delete_nothing, self._renew_late], [2, 2, 1])[0]()
+
+    async def _delete_nothing(self) -> None:
+        missing = f"{self._context.name}/{self._context.host.random.getrandbits(64):x}"
+        await self._client.txn([], [DeleteRangeRequest(missing.encode())])
+
+    async def _renew_late(self) -> None:
+        """Renew a lease without keys at about the moment when it expires."""
+        begun_s = trio.current_time()
+        lease = await self._client.lease_grant(1)
+        await trio.sleep(max(0.0, lease.ttl - (trio.current_time() - begun_s) * self._context.host.random.random()))
+        await self._client.lease_keepalive(lease.id)
+
+    async def _read(self) -> None:
+        random = self._context.host.random
         request = RangeRequest(
             b"\0",
             b"\0",
@@ -119,9 +130,11 @@ class _ApiQueries:
         name = random.choice(self._names)
         metadata, draw = random.choice(self._written[name])["metadata"], random.random()
         with suppress(ApiError):
+            if draw < 0.5 and random.random() < 0.5:
+                await self._relabel(name)  # the next request may overtake this change on its way to the watch cache
             if draw < 0.3:
                 await self._client.delete(CONFIG_MAP, name, _NAMESPACE, uid=metadata["uid"])
-            elif draw < 0.4:
+            elif draw < 0.5:
                 await self._client.update(CONFIG_MAP, {"metadata": metadata})
             else:
                 await self._relabel(name)

@@ -32,6 +32,7 @@ def _run(
     *faults: Fault,
     seed: int = 1,
     monitors: bool = False,
+    hiccups: bool = False,
     duration_s: float = 3,
 ) -> Result:
     experiment = Experiment(
@@ -42,7 +43,7 @@ def _run(
         workloads=workloads,
         faults=[*faults],
         observe_s=0.2,
-        internals=["monitors"] if monitors else [],
+        internals=["monitors", "hiccups"] if hiccups else ["monitors"] if monitors else [],
     )
     scenario = Scenario(name="s", topology=topology, experiment=experiment, world="sim", mutant=mutant)
     return run_scenario(scenario, seed=seed)[0].result
@@ -127,6 +128,8 @@ def test_a_checker_reports_a_mutant(name: MutantName, monkeypatch: pytest.Monkey
         ("count-stops-at-limit", [_PUT, _QUERY], []),
         ("read-before-first-commit", _STORE, [_CUT, _SLOW]),
         ("unready-endpoints", _CHURN, []),
+        ("proxy-uses-unready", _CHURN, []),
+        ("expired-lease-renewed", [_PUT, replace(_QUERY, clients=12, rate_per_s=40)], []),
     ],
 )
 def test_a_monitor_also_reports_a_mutant(
@@ -135,6 +138,12 @@ def test_a_monitor_also_reports_a_mutant(
     monkeypatch.setattr(final, "LIMIT_S", 1.0)
     result = _run(name, _STACKED if workloads == _CHURN else _ETCD, workloads, *faults, monitors=True)
     assert "monitors" in result.convicted_by
+
+
+@pytest.mark.parametrize("mutant", [None, "binding-forgotten", "list-after-cache-timeout"])
+def test_hiccups_show_only_a_mutant(mutant: MutantName | None) -> None:
+    result = _run(mutant, _STACKED, _CHURN, hiccups=True, duration_s=1)
+    assert "monitors" in result.convicted_by if mutant else result.verdict == "pass", result.reason
 
 
 def test_no_checker_reports_churn_and_lists_without_a_mutant() -> None:

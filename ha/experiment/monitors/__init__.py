@@ -17,6 +17,7 @@ from ha.experiment.monitors.base import Findings, RareState, Sighting
 from ha.experiment.monitors.controllers import ControllerMonitor
 from ha.experiment.monitors.failover import BalancerMonitor, TakeoverMonitor
 from ha.experiment.monitors.ledger import Ledger
+from ha.experiment.monitors.nodes import NodeMonitor
 from ha.experiment.monitors.raft import QuorumMonitor, RaftMonitor
 from ha.experiment.monitors.scheduler import SchedulerMonitor
 from ha.experiment.monitors.store import OutcomeMonitor, StoreMonitor
@@ -34,6 +35,7 @@ _MONITORS = (
     BalancerMonitor,
     SchedulerMonitor,
     ControllerMonitor,
+    NodeMonitor,
 )
 
 

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from math import inf
 from typing import cast
 
@@ -12,8 +12,10 @@ import trio
 
 from ha.balancer.backends import Backend, CheckResult, Pool
 from ha.balancer.balancer import _Balancer
+from ha.controlplane.apiserver.health import Health
 from ha.experiment.monitors.base import Call, Findings, Monitor, Patch, T, around, before
 from ha.experiment.monitors.ledger import Ledger, object_of
+from ha.http import Response
 from ha.kube.client import FencedError, KubeClient
 from ha.kube.election import LeaderElector
 from ha.kube.kinds import LEASE, Object
@@ -79,7 +81,20 @@ class BalancerMonitor(Monitor):
         self._results: dict[Backend, str] = {}
 
     def patches(self) -> list[Patch]:
-        return [around(_Balancer, "_record", self._check_result), around(Pool, "choose", self._check_choice)]
+        return [
+            around(_Balancer, "_record", self._check_result),
+            around(Pool, "choose", self._check_choice),
+            around(Health, "respond", self._check_readiness),
+        ]
+
+    def _check_readiness(
+        self, call: Callable[[], Response], health: Health, path: str, query: Mapping[str, str]
+    ) -> Response:
+        """An API server without a store fails the check of the load balancer."""
+        response, silent_s = call(), trio.current_time() - health._store.served_at_s
+        if path == "/readyz" and not query and response.status == 200 and silent_s > health._window_s:
+            self._report(f"the API server on {current_node()} is ready, although its store does not respond")
+        return response
 
     def _check_result(
         self, call: Callable[[], None], balancer: _Balancer, backend: Backend, result: CheckResult

@@ -31,6 +31,7 @@ class SchedulerMonitor(Monitor):
     def patches(self) -> list[Patch]:
         return [
             around(KubeClient, "bind", self._note_binding),
+            around(Scheduler, "_schedule", self._check_counted),
             before(Scheduler, "_bind", self._check_binding),
             before(Scheduler, "_preempt", self._check_unschedulable),
             after(Scheduler, "_update_pod", self._check_requeued),
@@ -45,6 +46,15 @@ class SchedulerMonitor(Monitor):
         except (ApiError, HttpError):
             self._sent[client].pop(uid, None)
             raise
+
+    async def _check_counted(self, call: Call[None], scheduler: Scheduler, _key: object) -> None:
+        """A scheduler counts every Pod on its node, also between the binding and its watch event."""
+        await call()
+        counted = {uid: node.name for node in scheduler._cache.nodes for uid in node.pods}
+        for pod in scheduler._pods.objects.values():
+            node = pod["spec"].get("nodeName") or self._sent[scheduler._client].get(uid_of(pod))
+            if node and _needs_room(pod) and counted.get(uid_of(pod)) != node:
+                self._report(f"the scheduler does not count Pod {name_of(pod)} on {node}")
 
     def _check_binding(
         self, _node: str, scheduler: Scheduler, pod: Object, _info: object, target: str, _begun_s: float
