@@ -42,7 +42,7 @@ def test_the_family_tree_shows_the_steps_and_the_cases_that_branched_off() -> No
     ]
     tally = Tally(failures=[msgspec.structs.replace(FAILURE, repro="repro-3.yaml", family=family)])
     lines = summary("etcd-3", Limits(), tally, interrupted=False, command=str)
-    assert lines[6:9] == ["  ● +1.000 s  kill a → election on b", "  ├─✓ 3 other cases", "  ✗ +1.500 s  no new fault"]
+    assert lines[7:10] == ["  ● +1.000 s  kill a → election on b", "  ├─✓ 3 other cases", "  ✗ +1.500 s  no new fault"]
 
 
 def test_the_summary_fits_80_columns() -> None:
