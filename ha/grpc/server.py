@@ -53,6 +53,8 @@ _RECEIVE_BYTES = 64 << 10
 _BUFFERED_BYTES = 32 << 20
 _SEND_TIMEOUT_S = 15.0
 """A client that does not accept a write for this time is disconnected."""
+_BATCH_CALLS = 128
+"""The responses of a full batch are sent at once. So the client works on them while the next batch is served."""
 _LINGER_S = 1.0
 """How long a client that violated the protocol may read the reason before the connection is closed."""
 _PREFIX = Struct(">BL")
@@ -344,7 +346,7 @@ class _Connection:
         call = self.calls.get(stream_id)
         if call is not None and call.feed(data, ended) and call.job is None:
             path = call.metadata[":path"]
-            if path not in batches or batches[path].scope.cancel_called:
+            if path not in batches or batches[path].open_calls in (0, _BATCH_CALLS):
                 batches[path] = self._start(self._methods[path])
             batches[path].add(call)
 
@@ -381,8 +383,9 @@ class _Connection:
         if job.open_calls:
             for call in calls:
                 call.end(code, message)
+        is_full = len(calls) >= _BATCH_CALLS
         calls.clear()  # break the reference cycle with the job
-        if self.calls or self._is_writing:
+        if self._is_writing or (self.calls and not is_full):
             self.flush()  # the responses of several jobs share one write
         else:
             self._is_writing = True
