@@ -26,7 +26,7 @@ from ha.fuzz import tasks, trial
 from ha.fuzz.cases import draw_root
 from ha.fuzz.frontier import Frontier
 from ha.fuzz.schedules import Schedules
-from ha.fuzz.tasks import Explored, Finding, Space
+from ha.fuzz.tasks import CYCLE, Explored, Finding, Space
 from ha.history.benchmark import FigureTable
 from ha.spec import MutantName, Mutants
 from ha.world import Random
@@ -77,7 +77,7 @@ def _measure(task: _Task) -> tuple[_Task, _Figures]:
 
 
 def _search(task: _Task, explore: Callable[[int], Explored], limit_s: float) -> tuple[_Search, Finding | None]:
-    seeds = count(Random(f"{task.mutant}/{task.round}").getrandbits(30))
+    seeds = count(CYCLE * Random(f"{task.mutant}/{task.round}").getrandbits(28))
     begun_s, cases, virtual_s = _processor_s(), 0, 0.0
     while True:
         explored = explore(next(seeds))
@@ -134,7 +134,7 @@ _TOTALS: list[tuple[str, str, Callable[[list[_Search]], float], dict[str, float]
     ("cases per core minute", "cases", _cases_per_minute, {"ratio_at_least": 10.0}),
     ("virtual time per core second", "s", _speed, {}),
 ]
-"""Figures over all searches of the first round: name, unit, function and target."""
+"""Figures over all searches: name, unit, function and target."""
 
 
 def _summarize(spec: Mutants, session: Session[_Figures]) -> Measured:
@@ -147,10 +147,10 @@ def _summarize(spec: Mutants, session: Session[_Figures]) -> Measured:
     if found:
         slowest_s = max(one.branching.spent_s for rounds in found.values() for one in rounds)
         rows.append(row("slowest search", "s", [slowest_s], at_most=spec.within_s))
-    pairs = [(one.branching, one.whole_runs) for rounds in found.values() for one in rounds if one.whole_runs]
-    for name, unit, figure, targets in _TOTALS if pairs else []:
-        ours, reference = figure([pair[0] for pair in pairs]), figure([pair[1] for pair in pairs])
-        rows.append(row(name, unit, [ours], [reference], **targets))
+    trees = [one.branching for rounds in found.values() for one in rounds]
+    whole_runs = [one.whole_runs for rounds in found.values() for one in rounds if one.whole_runs]
+    for name, unit, figure, targets in _TOTALS if whole_runs else []:
+        rows.append(row(name, unit, [figure(trees)], [figure(whole_runs)], **targets))
     if sizes:
         rows.append(row("faults of a shrunk schedule", "faults", sizes, at_most=spec.faults_at_most))
     return Measured(rows=rows, tables=[_scoreboard(found)])

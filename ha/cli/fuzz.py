@@ -21,7 +21,7 @@ from ha.cli.json_output import show_json
 from ha.cli.repeat import command
 from ha.fuzz.dask import ClusterError, cluster
 from ha.fuzz.search import Failure, Limits, Tally, search
-from ha.fuzz.tasks import Space
+from ha.fuzz.tasks import CYCLE, Space
 from ha.fuzz.workers import WorkerLostError, Workers, processes
 from ha.mutants import registry
 from ha.report.fuzz import SearchProgress, family_section, summary
@@ -57,7 +57,7 @@ def fuzz(arguments: argparse.Namespace) -> int:
     )
     _check_mutant(space)
     limits = Limits(
-        first_seed=randbelow(2**31) if arguments.seed is None else arguments.seed,
+        first_seed=CYCLE * randbelow(2**28) if arguments.seed is None else arguments.seed,
         seeds=arguments.seeds,
         budget_s=_BUDGET_S if arguments.budget is None and arguments.seeds is None else arguments.budget,
         keep_going=arguments.keep_going,

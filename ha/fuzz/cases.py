@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from ha.fuzz.paths import Path, Step
-from ha.fuzz.shapes import draw_topology, pick, unit_s
-from ha.fuzz.tasks import Space
+from ha.fuzz.shapes import SOON_COMPACTED, draw_topology, pick, unit_s
+from ha.fuzz.tasks import CYCLE, Space
 from ha.spec import Experiment, Internal, Scenario, Topology, Workload
 from ha.world import Random
 
@@ -14,10 +14,6 @@ _CLAIM = (
     "Under any faults no acknowledged write is lost and every invariant holds. A healed core serves again, and the "
     "whole cluster recovers after the last fault."
 )
-_CONTROL_PLANE_EVERY = 5
-"""One seed in this many has a control plane. It takes as long to simulate as the other seeds together.
-The choice is not random: a one-minute search has so few seeds that it might draw none.
-"""
 _CLIENTS = [(1, 3), (4, 6), (3, 12), (2, 24)]
 """With few clients, all may block on a partitioned member and stop reading. Extra clients cost little."""
 _RATE_PER_S = [(2, 20.0), (3, 30.0), (1, 50.0)]
@@ -29,7 +25,7 @@ _OBSERVE_S = 0.5
 
 def is_store_alone(space: Space, seed: int) -> bool:
     """Report whether the cluster of a seed lacks a control plane."""
-    return space.topology.store_alone or (seed + 1) % _CONTROL_PLANE_EVERY != 0
+    return space.topology.store_alone or (seed + 1) % CYCLE != 0
 
 
 def draw_root(space: Space, seed: int) -> Path:
@@ -37,10 +33,13 @@ def draw_root(space: Space, seed: int) -> Path:
     random = Random(f"{seed}/past")
     alone = is_store_alone(space, seed)
     shape = draw_topology(random, space.topology, alone=alone)
-    is_small = seed % 4 < 2
+    is_broad = seed % CYCLE == 0
+    if is_broad and alone:
+        shape = replace(shape, etcd=replace(shape.etcd, snapshot_count=min(shape.etcd.snapshot_count, SOON_COMPACTED)))
+    is_small = is_broad or seed % 4 < 2
     if is_small and shape.timings_name == "explicit":  # etcd must time out before API servers and clients do
         shape = replace(shape, timings=replace(shape.timings, store_request_timeout=1.5, client_timeout=2.0))
-    workloads = _store_clients(random) if alone else _api_clients(random, is_scaled=seed % 2 == 1)
+    workloads = _store_clients(random, is_broad=is_broad) if alone else _api_clients(random, is_scaled=seed % 2 == 1)
     internals: list[Internal] = ["monitors", "small-buffers"] if is_small else ["monitors"]
     if seed % 3:
         internals.append("hiccups")
@@ -61,11 +60,11 @@ def draw_root(space: Space, seed: int) -> Path:
     return Path(past=past, steps=(Step(seed=0, length_s=4 * unit_s(shape)),))
 
 
-def _store_clients(random: Random) -> list[Workload]:
+def _store_clients(random: Random, *, is_broad: bool) -> list[Workload]:
     clients, rate_per_s, keys = pick(random, _CLIENTS), pick(random, _RATE_PER_S), pick(random, _KEYS)
     optional = [
-        (0.75, Workload(type="watch", clients=pick(random, _WATCHERS))),
-        (0.5, Workload(type="query", clients=6, rate_per_s=10.0)),
+        (1.0 if is_broad else 0.7, Workload(type="watch", clients=pick(random, _WATCHERS))),
+        (1.0 if is_broad else 0.4, Workload(type="query", clients=6, rate_per_s=10.0)),
         (0.2, Workload(type="lock", clients=3, rate_per_s=10.0, keys=1)),
         (0.1, Workload(type="put", clients=3, rate_per_s=4.0, batch=8)),
     ]

@@ -16,6 +16,14 @@ from ha.fuzz.paths import Path
 from ha.history.result import Verdict
 from ha.spec import MutantName, Scenario, Topology
 
+CYCLE = 5
+"""Seeds form cycles of this length. A search starts with a cycle, unless the user chooses the first seed.
+
+The first seed is *broad*: it combines watches, queries, snapshots and small buffers, to find shallow bugs at once.
+The last seed has a control plane, which takes longer to simulate than the other seeds together.
+The order is not random: a one-minute search has so few seeds that it might draw no control plane.
+"""
+
 
 class Space(msgspec.Struct, frozen=True, kw_only=True):
     """The search space. The same space, seed and root produce the same cases in every process."""
