@@ -451,8 +451,8 @@ class World(Protocol):
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         """Signal one process of a node, or all of them at once, and wait until the effect was observed.
 
-        Raises LookupError when no such process is running. Raises NotAttestedError when there was no effect within a
-        second (for ``terminate`` in the real world: ten seconds).
+        Raises LookupError when no such process is running. Raises NotAttestedError when there was no effect within
+        ten seconds (in a simulation: one second).
         """
         ...
 

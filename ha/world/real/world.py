@@ -55,9 +55,8 @@ from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import WorldLostError, ZygoteClient
 from ha.world.real.zygote.process import ZygoteProcess
 
-_OBSERVE_S = 1.0
-_TERMINATE_S = 10.0
-"""A terminated program first cleans up. The real etcd takes a second for that."""
+_SIGNAL_S = 10.0
+"""How long a signal may take. A terminated program first cleans up, and no signal interrupts a sync of the disk."""
 _CLOSE_S = 2.0
 
 
@@ -124,10 +123,9 @@ class RealWorld:
         return self._zygote.exits(lambda exited: (exited.node, exited.exit))
 
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
-        limit_s = _TERMINATE_S if signal == "terminate" else _OBSERVE_S
-        with trio.move_on_after(limit_s):
+        with trio.move_on_after(_SIGNAL_S):
             return await self._zygote.signal(node, process, signal, observe=True)
-        raise NotAttestedError(f"{signal} of {process or 'all'} on {node}: no effect within {limit_s:g} s")
+        raise NotAttestedError(f"{signal} of {process or 'all'} on {node}: no effect within {_SIGNAL_S:g} s")
 
     async def wait_log(self, process: str, text: str) -> Evidence:
         """Raises OSError."""

@@ -138,7 +138,7 @@ async def test_a_paused_process_can_be_killed(world: RealWorld) -> None:
 async def test_a_signal_without_effect_is_not_attested(
     world: RealWorld, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ha.world.real.world._TERMINATE_S", 0.5)
+    monkeypatch.setattr("ha.world.real.world._SIGNAL_S", 0.5)
     await world.boot("alpha", "it", program("ignores_cancellation"), b"{}")
     with pytest.raises(NotAttestedError, match="terminate of it on alpha"):
         await world.signal("alpha", "terminate", process="it")
