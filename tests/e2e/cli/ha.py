@@ -32,6 +32,19 @@ def ha(
     )
 
 
+def wait_for_output(*arguments: str, home: Path, containing: str = "") -> str:
+    """Repeat a command until it succeeds and prints a text. Return its output.
+
+    A shared cluster may still be recovering from an earlier test. On a busy machine, a health check can time out.
+    """
+    deadline_s = time.monotonic() + 40
+    while True:
+        done = ha(*arguments, home=home)
+        if done.returncode == 0 and containing in done.stdout:
+            return done.stdout
+        assert time.monotonic() < deadline_s, done.stdout + done.stderr
+
+
 def passing_run(file: str | Path, directory: Path, *, seed: int, alone: bool = False) -> dict:
     """Return the result of a run that must pass. With `alone`, no other test runs at the same time.
 

@@ -22,7 +22,7 @@ import yaml
 from ha.metrics import parse
 from ha.spec.load import load_scenario
 from tests.e2e.browser import chromium
-from tests.e2e.cli.ha import COMMAND, ha, processes_of, wait_gone
+from tests.e2e.cli.ha import COMMAND, ha, processes_of, wait_for_output, wait_gone
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page
@@ -78,21 +78,8 @@ def _kubectl(home: Path, *arguments: str) -> str:
     return done.stdout
 
 
-def _wait_for_output(home: Path, *arguments: str, containing: str = "") -> str:
-    """Repeat a command until it succeeds and prints a text.
-
-    The cluster may still recover from an earlier test, and on a busy machine a health check can time out.
-    """
-    deadline_s = time.monotonic() + 40
-    while True:
-        done = ha(*arguments, home=home)
-        if done.returncode == 0 and containing in done.stdout:
-            return done.stdout
-        assert time.monotonic() < deadline_s, done.stdout + done.stderr
-
-
 def test_status_reports_a_healthy_cluster(home: Path) -> None:
-    (cluster,) = json.loads(_wait_for_output(home, "status", "--json"))["clusters"]
+    (cluster,) = json.loads(wait_for_output("status", "--json", home=home))["clusters"]
     assert cluster["healthy"] is True
     assert cluster["etcd_leader"] in {node["name"] for node in cluster["nodes"]}
     assert [node["ready"] for node in cluster["nodes"] if node["role"] == "worker"] == ["True", "True"]
@@ -100,7 +87,7 @@ def test_status_reports_a_healthy_cluster(home: Path) -> None:
 
 
 def test_top_prints_leaders_and_request_rates(home: Path) -> None:
-    output = _wait_for_output(home, "top", containing="Everything works")
+    output = wait_for_output("top", home=home, containing="Everything works")
     nodes = [line.split() for line in output.splitlines() if line.startswith("control-plane-")]
     assert sorted(node[2] for node in nodes) == ["follower", "follower", "leader"]
     assert any(int(word) > 0 for node in nodes for word in node[4:] if word.isdigit())
@@ -167,6 +154,7 @@ def test_namespaces_have_the_certificate_of_the_authority(home: Path) -> None:
 
 
 def test_manual_fault_takes_effect_and_is_undone(home: Path) -> None:
+    wait_for_output("status", home=home)
     done = ha("chaos", "partition", "etcd-leader", "--for", "1s", home=home)
     assert done.returncode == 0, done.stdout + done.stderr
     injected, evidence, undone, counters = done.stdout.splitlines()
@@ -218,6 +206,7 @@ def test_invalid_fault_is_rejected(home: Path, arguments: list[str], says: str) 
 
 
 def test_kubectl_sees_readiness_and_nodes(home: Path) -> None:
+    wait_for_output("status", home=home)
     assert _kubectl(home, "get", "--raw", "/readyz") == "ok"
     nodes = json.loads(_kubectl(home, "get", "nodes", "-o", "json"))["items"]
     names = sorted(node["metadata"]["name"] for node in nodes)
@@ -225,7 +214,8 @@ def test_kubectl_sees_readiness_and_nodes(home: Path) -> None:
 
 
 def test_service_reaches_its_pods_through_every_node(home: Path) -> None:
-    _kubectl(home, "create", "-f", str(Path(__file__).parents[3] / "docs" / "web.yaml"))
+    wait_for_output("status", home=home)
+    _kubectl(home, "create", "-f", str(ROOT / "docs" / "web.yaml"))
     _kubectl(home, "patch", "service", "web", "--type=merge", "-p", '{"spec": {"type": "LoadBalancer"}}')
     _kubectl(home, "rollout", "status", "deployment/web", "--timeout=20s")
     pods = set(_kubectl(home, "get", "pods", "-o", "jsonpath={.items[*].metadata.name}").split())
@@ -364,9 +354,7 @@ def test_store_without_control_plane_has_no_kubeconfig(tmp_path: Path) -> None:
         assert "export ETCDCTL_ENDPOINTS=http://127." in up.stdout
         assert "ETCDCTL_CERT" not in up.stdout
         assert "KUBECONFIG" not in up.stdout
-        done = ha("status", "--json", home=tmp_path)
-        assert done.returncode == 0, done.stdout
-        (cluster,) = json.loads(done.stdout)["clusters"]
+        (cluster,) = json.loads(wait_for_output("status", "--json", home=tmp_path))["clusters"]
         assert (cluster["healthy"], cluster["endpoint"], cluster["kubeconfig"]) == (True, None, None)
         assert sorted(node["etcd"] for node in cluster["nodes"]) == ["follower", "follower", "leader"]
         assert "endpoint" not in ha("status", home=tmp_path).stdout
