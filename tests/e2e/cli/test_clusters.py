@@ -90,7 +90,7 @@ def test_top_prints_leaders_and_request_rates(home: Path) -> None:
     output = wait_for_output("top", home=home, containing="Everything works")
     nodes = [line.split() for line in output.splitlines() if line.startswith("control-plane-")]
     assert sorted(node[2] for node in nodes) == ["follower", "follower", "leader"]
-    assert any(int(word) > 0 for node in nodes for word in node[4:] if word.isdigit())
+    assert sum(int(node[4]) for node in nodes) > 0
 
 
 def test_every_metric_of_the_dashboard_is_exported(home: Path) -> None:
@@ -354,7 +354,9 @@ def test_store_without_control_plane_has_no_kubeconfig(tmp_path: Path) -> None:
         assert "export ETCDCTL_ENDPOINTS=http://127." in up.stdout
         assert "ETCDCTL_CERT" not in up.stdout
         assert "KUBECONFIG" not in up.stdout
-        (cluster,) = json.loads(wait_for_output("status", "--json", home=tmp_path))["clusters"]
+        done = ha("status", "--json", home=tmp_path)
+        assert done.returncode == 0, done.stdout
+        (cluster,) = json.loads(done.stdout)["clusters"]
         assert (cluster["healthy"], cluster["endpoint"], cluster["kubeconfig"]) == (True, None, None)
         assert sorted(node["etcd"] for node in cluster["nodes"]) == ["follower", "follower", "leader"]
         assert "endpoint" not in ha("status", home=tmp_path).stdout

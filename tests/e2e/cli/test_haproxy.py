@@ -12,7 +12,7 @@ import pytest
 
 from ha.history.result import Result
 from ha.report import text
-from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_for_output, wait_gone
+from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
 from tests.unit.balancer.test_haproxy import haproxy_binary
 
@@ -115,7 +115,9 @@ def test_a_cluster_with_haproxy_stays_and_refuses_other_users(tmp_path: Path) ->
     try:
         up = ha("up", file, "--load-balancer", "haproxy", "--engine", "etcd", "--json", home=tmp_path)
         assert up.returncode == 0, up.stderr
-        (cluster,) = json.loads(wait_for_output("status", "--json", home=tmp_path))["clusters"]
+        status = ha("status", "--json", home=tmp_path)
+        assert status.returncode == 0, status.stdout
+        (cluster,) = json.loads(status.stdout)["clusters"]
         (front,) = [node for node in cluster["nodes"] if node["role"] == "load-balancer"]
         assert (cluster["healthy"], front["ready"]) == (True, "True")
         state = json.loads(up.stdout)

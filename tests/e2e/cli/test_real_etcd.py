@@ -12,7 +12,7 @@ import pytest
 
 from ha.history.result import Result
 from ha.report import text
-from tests.e2e.cli.ha import ha, passing_run, processes_of, start, wait_for_output, wait_gone
+from tests.e2e.cli.ha import ha, passing_run, processes_of, start, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
@@ -142,7 +142,9 @@ def test_a_cluster_on_the_real_etcd_stays(tmp_path: Path) -> None:
         up = ha("up", "single-node", "--engine", "etcd", "--json", home=tmp_path)
         assert up.returncode == 0, up.stderr
         assert json.loads(up.stdout)["engine"] == "etcd"
-        (cluster,) = json.loads(wait_for_output("status", "--json", home=tmp_path))["clusters"]
+        status = ha("status", "--json", home=tmp_path)
+        assert status.returncode == 0, status.stdout
+        (cluster,) = json.loads(status.stdout)["clusters"]
         assert (cluster["healthy"], cluster["etcd_leader"]) == (True, "control-plane-1")
     finally:
         ha("down", "--all", home=tmp_path)
