@@ -6,13 +6,14 @@ import argparse
 from pathlib import Path
 
 from rich.table import Table
+from rich.text import Text
 
 from ha.cli import errors
 from ha.cli.console import show
 from ha.cli.json_output import show_json
 from ha.world.real.doctor import examine
 
-_MARKS = {"ok": "[green]ok[/]", "warning": "[yellow]warning[/]", "missing": "[dim]missing[/]", "error": "[red]error[/]"}
+_STYLES = {"ok": "green", "warning": "yellow", "missing": "dim", "error": "red"}
 
 
 def doctor(arguments: argparse.Namespace) -> int:
@@ -22,7 +23,9 @@ def doctor(arguments: argparse.Namespace) -> int:
         show_json({"fit": fit, "findings": findings})
     else:
         table = Table(box=None, padding=(0, 2, 0, 0), show_header=False)
+        for _ in range(4):
+            table.add_column(overflow="fold")  # a command or a path that is cut off cannot be used
         for finding in findings:
-            table.add_row(_MARKS[finding.grade], finding.what, finding.found, finding.advice)
+            table.add_row(Text(finding.grade, _STYLES[finding.grade]), finding.what, finding.found, finding.advice)
         show(table)
     return errors.OK if fit else errors.FAILED

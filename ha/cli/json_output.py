@@ -6,7 +6,9 @@ import sys
 
 import msgspec
 
+from ha.cli.escaping import escape_json
+
 
 def show_json(value: object) -> None:
     """Print one JSON value on one line of stdout."""
-    sys.stdout.write(msgspec.json.encode(value).decode() + "\n")
+    sys.stdout.write(escape_json(msgspec.json.encode(value).decode()) + "\n")

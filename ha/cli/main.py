@@ -8,12 +8,13 @@ import select
 import sys
 import traceback
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from os import environ  # noqa: TID251  (the shell sets a variable when it asks for completions)
 from pathlib import Path
 from pkgutil import resolve_name
 
 from ha.cli import errors
+from ha.cli.escaping import escape, escaping_streams
 from ha.cli.parser import parser
 from ha.spec.problems import SpecError
 
@@ -50,9 +51,12 @@ def main(argv: Sequence[str] | None = None) -> int:
     commands = parser()
     if "_ARGCOMPLETE" in environ:
         resolve_name("ha.cli.completion:complete")(commands)
-    arguments = commands.parse_args(argv)
+    words = " ".join(sys.argv[1:] if argv is None else argv)
+    with nullcontext() if escape(words) == words else escaping_streams():  # argparse colours its own output
+        arguments = commands.parse_args(argv)
     try:
-        return _run(arguments)
+        with escaping_streams():
+            return _run(arguments)
     except BrokenPipeError:  # while an error was printed
         return errors.READER_GONE
     finally:

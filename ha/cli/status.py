@@ -15,7 +15,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.cli import errors
-from ha.cli.console import show
+from ha.cli.console import result_console, show
 from ha.cli.interrupts import is_interrupt
 from ha.cli.json_output import show_json
 from ha.cli.local_clusters import Condition, DamagedError, LocalCluster, existing_cluster, local_clusters
@@ -211,7 +211,7 @@ def _watch(clusters: Sequence[LocalCluster]) -> None:
     """Refresh the tables in place until Ctrl-C."""
 
     async def refresh() -> None:
-        with Live(auto_refresh=False, screen=False) as live:
+        with Live(console=result_console(), auto_refresh=False, screen=False) as live:
             while True:
                 reports = await _reports(clusters)
                 live.update(Group(*map(render, reports)), refresh=True)

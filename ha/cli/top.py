@@ -19,7 +19,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.cli import errors
-from ha.cli.console import show
+from ha.cli.console import result_console, show
 from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import running_cluster
@@ -82,7 +82,7 @@ class _Observed:
 
     async def refresh(self) -> None:
         """Show the cluster until the user presses q."""
-        with _single_keys(), Live(auto_refresh=False, screen=True) as screen:
+        with _single_keys(), Live(console=result_console(), auto_refresh=False, screen=True) as screen:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._receive)
                 nursery.start_soon(self._follow_rates)
