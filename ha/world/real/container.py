@@ -33,7 +33,7 @@ from stat import S_ISLNK
 import trio
 
 from ha.world import SIGNALS, Command, ContainerSpec, Mount, Signal
-from ha.world.real import pod_network
+from ha.world.real import linux, pod_network
 from ha.world.real.lifeline import die_with_parent
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -307,7 +307,7 @@ class RealCommand:
 
     async def wait(self) -> int:
         if self._process.returncode is None:
-            pidfd = os.pidfd_open(self._process.pid)
+            pidfd = linux.pidfd_open(self._process.pid)
             try:
                 await trio.lowlevel.wait_readable(pidfd)
             finally:

@@ -19,6 +19,8 @@ from typing import IO, NoReturn
 
 import trio
 
+from ha.world.real import linux
+
 _KILL_S = 5.0
 
 
@@ -78,14 +80,14 @@ def is_alive(pid: int, started: str) -> bool:
 async def stop(pid: int, started: str, *, grace_s: float) -> bool:
     """Send SIGTERM, and SIGKILL if the process is still running after `grace_s`. Reports whether SIGTERM was enough."""
     try:
-        pidfd = os.pidfd_open(pid)
+        pidfd = linux.pidfd_open(pid)
     except ProcessLookupError:
         return True
     try:
         for number, limit_s in ((signal.SIGTERM, grace_s), (signal.SIGKILL, _KILL_S)):
             if not is_alive(pid, started):  # if it is, the pidfd refers to it and not to another process
                 return True
-            signal.pidfd_send_signal(pidfd, number)
+            linux.pidfd_send_signal(pidfd, number)
             with trio.move_on_after(limit_s):
                 await trio.lowlevel.wait_readable(pidfd)
     except ProcessLookupError:

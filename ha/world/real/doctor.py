@@ -17,6 +17,7 @@ import msgspec
 import trio
 
 from ha.spec.timings import FAST, UPSTREAM
+from ha.world.real import linux
 from ha.world.real.external_programs import ExternalProgram, ExternalProgramError, find_etcd, find_haproxy
 from ha.world.real.machine_load import MachineLoad, measure_load, measure_syncs_ms
 
@@ -60,6 +61,11 @@ def _check_system() -> Finding:
     found = f"{sys.platform}, Python {sys.version.split()[0]}, {os.cpu_count()} cores"
     if sys.platform != "linux":
         return Finding(what="system", grade="error", found=found, advice="the real world needs Linux")
+    try:
+        os.close(linux.pidfd_open(os.getpid()))
+    except OSError as error:
+        advice = "the real world needs Linux 5.3 or newer, and a sandbox that allows pidfd_open; --world sim does not"
+        return Finding(what="system", grade="error", found=f"{found}; pidfd_open: {error.strerror}", advice=advice)
     return Finding(what="system", grade="ok", found=found)
 
 

@@ -22,7 +22,7 @@ from typing import NoReturn
 import trio
 
 from ha.world import Address, Stream
-from ha.world.real import socket_copy
+from ha.world.real import linux, socket_copy
 
 _ACCEPTS_PER_PASS = 64
 _RECEIVE_BYTES = 64 * 1024
@@ -36,7 +36,7 @@ _MAX_EVENTS = 256
 def prepare(sock: trio.socket.SocketType) -> None:
     """Set the options of a connection."""
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _NOTSENT_LOWAT_BYTES)
+    sock.setsockopt(socket.IPPROTO_TCP, linux.TCP_NOTSENT_LOWAT, _NOTSENT_LOWAT_BYTES)
 
 
 def peer_address(sock: trio.socket.SocketType) -> str:

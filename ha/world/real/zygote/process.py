@@ -18,7 +18,7 @@ from pathlib import Path
 
 import trio
 
-from ha.world.real import lifeline
+from ha.world.real import lifeline, linux
 from ha.world.real.host import open_log
 from ha.world.real.zygote import heap
 from ha.world.real.zygote.child import reset_descriptors
@@ -38,7 +38,7 @@ class ZygoteProcess:
     def __init__(self, pid: int, sock: socket.socket) -> None:
         self.socket = sock
         self.pid = pid
-        self._pidfd = os.pidfd_open(pid)
+        self._pidfd = linux.pidfd_open(pid)
 
     @classmethod
     def spawn(cls, directory: Path, import_path: list[str]) -> ZygoteProcess:
@@ -118,12 +118,12 @@ class ZygoteProcess:
 
     async def _kill(self, pid: int) -> None:
         try:
-            pidfd = os.pidfd_open(pid)
+            pidfd = linux.pidfd_open(pid)
         except ProcessLookupError:
             return
         try:
             if pid in self._leftovers():  # it still is, so the pidfd refers to this process
-                signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+                linux.pidfd_send_signal(pidfd, signal.SIGKILL)
                 await trio.lowlevel.wait_readable(pidfd)
         except ProcessLookupError:
             return

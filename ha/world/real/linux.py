@@ -1,0 +1,34 @@
+"""Features of Linux that some builds of Python do not expose.
+
+Python defines a function or a constant only if the headers of its build machine do. conda-forge and uv build on old
+systems, so their Pythons lack these even on a recent kernel. Every build uses this module, so all run the same code.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+
+TCP_NOTSENT_LOWAT = 25
+
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
+"""Numbers of system calls. They are the same on x86, Arm, RISC-V, PowerPC and s390."""
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+def pidfd_open(pid: int) -> int:
+    """Like `os.pidfd_open`. Needs Linux 5.3."""
+    return _call(_PIDFD_OPEN, pid, 0)
+
+
+def pidfd_send_signal(pidfd: int, number: int) -> None:
+    """Like `signal.pidfd_send_signal`."""
+    _call(_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+
+
+def _call(*arguments: int) -> int:
+    result: int = _libc.syscall(*map(ctypes.c_long, arguments))
+    if result < 0:
+        code = ctypes.get_errno()
+        raise OSError(code, os.strerror(code))
+    return result
