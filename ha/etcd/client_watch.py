@@ -17,7 +17,6 @@ from ha.etcd.errors import (
     CompactedError,
     EtcdError,
     EtcdUnavailableError,
-    make_error,
 )
 from ha.etcd.responses import WatchLine, decode_error, decode_response
 from ha.etcd.wire import PROGRESS_HEADER
@@ -55,7 +54,7 @@ class WatchReader:
         """Wait until the member has confirmed the watch. Raises EtcdError when it refuses."""
         line = decode_response(WatchLine, await self._next_line())
         if line.error is not None:
-            raise make_error(line.error.grpc_code, line.error.message)
+            raise line.error.exception()
         if line.result is None or not line.result.created:
             raise EtcdUnavailableError(UNAVAILABLE, "the watch was not confirmed", definite=True)
         if line.result.canceled:
@@ -70,7 +69,7 @@ class WatchReader:
             line = decode_response(WatchLine, await self._next_line())
             if line.error is not None:
                 self._endpoint.record_failure()
-                raise make_error(line.error.grpc_code, line.error.message)
+                raise line.error.exception()
             result = line.result
             if result is None:
                 continue

@@ -43,6 +43,7 @@ LEASE_NOT_FOUND = GrpcStatus(NOT_FOUND, "etcdserver: requested lease not found")
 LEASE_EXISTS = GrpcStatus(FAILED_PRECONDITION, "etcdserver: lease already exists")
 LEASE_TTL_TOO_LARGE = GrpcStatus(OUT_OF_RANGE, "etcdserver: too large lease TTL")
 TOO_MANY_REQUESTS = GrpcStatus(RESOURCE_EXHAUSTED, "etcdserver: too many requests")
+NO_SPACE = GrpcStatus(RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
 NO_LEADER = GrpcStatus(UNAVAILABLE, "etcdserver: no leader")
 TIMEOUT = GrpcStatus(UNAVAILABLE, "etcdserver: request timed out")
 STALE_LESSOR = GrpcStatus(FAILED_PRECONDITION, "ha: a later leader expires the leases")
@@ -82,6 +83,8 @@ class FutureRevisionError(EtcdError):
 def make_error(code: int, message: str) -> EtcdError:
     """Return the exception for an error response."""
     definite = code not in _INDEFINITE or message == NO_LEADER.message  # without a leader nothing was proposed
+    if message == NO_SPACE.message:
+        definite = False  # etcd applies the write that exceeds its quota, and then returns this error
     kind = EtcdUnavailableError if code == UNAVAILABLE else EtcdError
     if message == COMPACTED.message:
         kind = CompactedError

@@ -179,8 +179,14 @@ class WatchResponse(HeaderResponse, frozen=True):
 
 
 class _StreamError(msgspec.Struct, frozen=True):
-    grpc_code: int = UNKNOWN
+    """The error of a streaming call. etcd 3.4 and 3.5 name its code ``grpc_code``, later versions ``code``."""
+
+    grpc_code: int | None = None
+    code: int = UNKNOWN
     message: str = ""
+
+    def exception(self) -> EtcdError:
+        return make_error(self.code if self.grpc_code is None else self.grpc_code, self.message)
 
 
 class WatchLine(msgspec.Struct, frozen=True):
@@ -193,6 +199,8 @@ class WatchLine(msgspec.Struct, frozen=True):
 class _Error(msgspec.Struct, frozen=True):
     code: int = UNKNOWN
     message: str = ""
+    error: _StreamError | str = ""
+    """A streaming call nests its error here. Other calls repeat the message."""
 
 
 _decoders: dict[type[object], msgspec.json.Decoder[object]] = {}
@@ -216,4 +224,4 @@ def decode_error(status: int, body: bytes) -> EtcdError:
     except msgspec.MsgspecError:
         text = body[:200].decode(errors="replace").strip()
         return EtcdError(UNKNOWN, f"HTTP status {status}: {text}", definite=status in (404, 405))
-    return make_error(error.code, error.message)
+    return make_error(error.code, error.message) if isinstance(error.error, str) else error.error.exception()

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
+from itertools import count
 from math import inf
 from typing import TypeAlias
 
@@ -54,6 +55,8 @@ class WatchStream:
         self._leader_check_s = election_s
         self._require_leader = require_leader
         self._watchers: dict[int, Watcher] = {}
+        self._ids = count()
+        """Ids are not reused: a client may cancel a watch that has ended already."""
         self._quiet_since_s: dict[int, float] = {}
         self._woken = trio.Event()
 
@@ -107,8 +110,8 @@ class WatchStream:
         if reason:
             await send(WatchResult(revision, -1, created=True, canceled=True, cancel_reason=reason))
             return
-        while not request.watch_id and watch_id in self._watchers:
-            watch_id += 1
+        if not watch_id:
+            watch_id = next(unused for unused in self._ids if unused not in self._watchers)
         self._watchers[watch_id] = self._hub.add(request, self._wake)
         self._quiet_since_s[watch_id] = trio.current_time()
         await send(WatchResult(revision, watch_id, created=True))

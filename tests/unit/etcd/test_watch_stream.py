@@ -235,3 +235,12 @@ async def test_large_batch_is_split_only_if_the_client_asks_for_fragments(
     assert [len(part.events) for part in parts] == [2, 1, 1, 2]
     assert [part.fragment for part in parts] == [True, True, True, False]
     assert [event for part in parts for event in part.events] == whole.events
+
+
+async def test_late_cancellation_of_an_ended_watch_does_not_hit_a_new_one(autojump_clock: MockClock) -> None:
+    create = WatchRequest(create_request=WatchCreateRequest(b"a"))
+    cancel = WatchRequest(cancel_request=WatchCancelRequest(1))
+    harness = StreamHarness(create, create, cancel, WatchCreateRequest(b"a", watch_id=2), create, cancel)
+    await harness.run(1)
+    assert [result.watch_id for result in harness.sent if result.created] == [0, 1, 2, 3]
+    assert [result.watch_id for result in harness.sent if result.canceled] == [1]

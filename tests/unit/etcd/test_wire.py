@@ -18,7 +18,7 @@ from ha.etcd.api import (
     prefix_end,
 )
 from ha.etcd.errors import CompactedError, EtcdError, EtcdTimeoutError, EtcdUnavailableError, FutureRevisionError
-from ha.etcd.responses import PutResponse, RangeResponse, TxnResponse, decode_error, decode_response
+from ha.etcd.responses import PutResponse, RangeResponse, TxnResponse, WatchLine, decode_error, decode_response
 from ha.etcd.wire import Encoder, MalformedError, decode, encode_error, encode_stream_error, split_values
 
 ENCODER = Encoder(11, 2**64 - 1)
@@ -147,3 +147,18 @@ def test_malformed_response_raises() -> None:
 )
 def test_prefix_end_is_the_next_string_without_the_prefix(prefix: bytes, end: bytes) -> None:
     assert prefix_end(prefix) == end
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        b'{"error":{"grpc_code":14,"http_code":503,"message":"etcdserver: no leader","http_status":"Unavailable"}}',
+        b'{"error":{"code":14,"message":"etcdserver: no leader"}}',
+    ],
+    ids=["etcd 3.5", "etcd 3.6"],
+)
+def test_nested_error_of_a_stream_is_decoded(body: bytes) -> None:
+    """As a refusal or as the last line. The client tries another member only after an EtcdUnavailableError."""
+    for error in (decode_error(503, body), decode_response(WatchLine, body).error.exception()):
+        assert isinstance(error, EtcdUnavailableError)
+        assert (error.message, error.definite) == ("etcdserver: no leader", True)

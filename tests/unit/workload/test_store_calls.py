@@ -109,6 +109,8 @@ def test_a_response_is_recorded_completely(
         (READ, TIMED_OUT, "fail", None),
         (WRITE, TIMED_OUT, "info", None),
         (WRITE, error(14, "etcdserver: leader changed"), "info", None),
+        (WRITE, error(8, "etcdserver: mvcc: database space exceeded"), "info", None),
+        (WRITE, error(8, "etcdserver: too many requests"), "fail", "other"),
         (WRITE, Response(502, b"<html>"), "info", None),
         (WRITE, Response(200, b"{"), "info", None),
         (READ, Response(200, b"{"), "fail", None),
