@@ -32,6 +32,8 @@ _POOL = "apiservers"
 _MAX_TIMEOUT = "24d"
 """The longest timeout that HAProxy accepts."""
 _RECHECK_MS = 100
+_HOST = "kubernetes"
+"""A name in every API server's certificate. HAProxy 3.3 and newer verify the certificate against a check's Host."""
 
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -95,7 +97,7 @@ backend {_POOL}
     balance leastconn
     source {external_source(subnet)}
     option httpchk
-    http-check send meth GET uri {config.check_path} ver HTTP/1.1 hdr Host {address} hdr User-Agent haproxy
+    http-check send meth GET uri {config.check_path} ver HTTP/1.1 hdr Host {_HOST} hdr User-Agent haproxy
     http-check expect status 200
     default-server inter {up_interval_ms}ms fastinter {recheck_ms}ms downinter {interval_ms}ms fall {config.fall} \
 rise {config.rise} observe layer4 error-limit 1 on-error fail-check on-marked-down shutdown-sessions

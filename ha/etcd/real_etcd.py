@@ -2,7 +2,8 @@
 
 It keeps its pid and its log, so the kubelet, the zygote and fault injection treat it like any process. The flags are
 those of kubeadm, plus the settings that our own member has as well. etcd keeps its data in ``data/`` on
-its disk. After a restart it continues from there and ignores the initial cluster.
+its disk. After a restart it continues from there and ignores the initial cluster. The names of some flags depend on
+the version, so each start runs ``etcd --version`` first.
 
 New members start one after the other. A new member listens, queries its peers, and only then responds to them. If
 all start at once, each waits for a timeout of one second per peer.
@@ -10,6 +11,7 @@ all start at once, each waits for a timeout of one second per peer.
 
 from __future__ import annotations
 
+import re
 from contextlib import aclosing
 
 import msgspec
@@ -21,6 +23,7 @@ from ha.world import Address, Credentials, Host, url, with_tls
 _START_S = 1.0
 """The longest wait of a new member, for each member that starts before it."""
 _POLL_S = 0.01
+_VERSION = re.compile(rb"etcd Version: (\d+)\.(\d+)\.(\d+)")
 
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -51,7 +54,7 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
     """Replace this process with etcd. Raises OSError if it cannot be executed."""
     if not host.disk.list("data"):
         await _wait_previous_member(host, config)
-    argv = arguments(config)
+    argv = arguments(config, await read_version(config.binary))
     host.log("executing", argv=argv)
     task_status.started()
     host.processes.execute(argv, disk_faults=config.disk_faults)
@@ -76,9 +79,19 @@ async def _wait_previous_member(host: Host, config: Config) -> None:
                     return
 
 
-def arguments(config: Config) -> list[str]:
-    """Return the command line. All flags exist in etcd 3.4.23 to 3.6."""
+async def read_version(binary: str) -> tuple[int, ...]:
+    """Return the major, minor and patch number that an executable reports. Raises OSError."""
+    done = await trio.run_process([binary, "--version"], capture_stdout=True, check=False)
+    found = _VERSION.search(done.stdout)
+    if found is None:
+        raise OSError(f"{binary} does not report a version of etcd")
+    return tuple(map(int, found.groups()))
+
+
+def arguments(config: Config, version: tuple[int, ...] = (3, 5, 0)) -> list[str]:
+    """Return the command line for a version of etcd from 3.4 to 3.7."""
     tls = config.tls
+    prefix = "experimental-" if version < (3, 6) else ""  # 3.6 accepts both names, 3.7 only the short ones
     peer, client = url(config.members[config.name], tls), url(config.client_url, tls)
     flags = {
         "name": config.name,
@@ -93,13 +106,14 @@ def arguments(config: Config) -> list[str]:
         "heartbeat-interval": round(config.heartbeat_s * 1000),
         "election-timeout": round(config.election_s * 1000),
         "snapshot-count": config.snapshot_count,
-        "experimental-watch-progress-notify-interval": f"{config.progress_s:g}s",
         "logger": "zap",
         "log-outputs": "stderr",
     }
+    if version >= (3, 4, 13):
+        flags[f"{prefix}watch-progress-notify-interval"] = f"{config.progress_s:g}s"
     if tls is not None:
         files = {"cert-file": tls.certificate, "key-file": tls.key, "trusted-ca-file": tls.authority}
         for flag, value in {**files, "client-cert-auth": "true"}.items():
             flags[flag] = flags[f"peer-{flag}"] = value
-        flags["experimental-peer-skip-client-san-verification"] = "true"  # peers do not dial from their own address
+        flags[f"{prefix}peer-skip-client-san-verification"] = "true"  # peers do not dial from their own address
     return [config.binary, *(f"--{flag}={value}" for flag, value in flags.items())]

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import msgspec
 import pytest
 import trio
 
 from ha import http
 from ha.etcd import real_etcd
+from ha.world import Credentials
 from tests.fakes.world import FakeWorld
 from tests.unit.etcd.test_client import respond_ok
 
@@ -21,6 +24,7 @@ CONFIG = real_etcd.Config(
     election_s=0.1,
     snapshot_count=500,
 )
+TLS = Credentials("ca.crt", "member.crt", "member.key")
 
 
 def test_flags_contain_own_addresses_and_initial_cluster() -> None:
@@ -50,10 +54,37 @@ def test_timings_are_converted_to_milliseconds() -> None:
     assert {"--heartbeat-interval=29", "--election-timeout=1000"} < set(real_etcd.arguments(slow))
 
 
+@pytest.mark.parametrize(
+    ("version", "progress", "peers"),
+    [
+        ("3.4.3", None, "experimental-"),
+        ("3.4.13", "experimental-", "experimental-"),
+        ("3.5.30", "experimental-", "experimental-"),
+        ("3.6.0", "", ""),
+        ("3.7.0-rc.0", "", ""),
+    ],
+)
+async def test_flags_have_the_names_of_the_version(
+    tmp_path: Path, version: str, progress: str | None, peers: str
+) -> None:
+    binary = tmp_path / "etcd"
+    binary.write_text(f"#!/bin/sh\necho 'etcd Version: {version}'\necho 'Go Version: go1.24.1'\n")
+    binary.chmod(0o755)
+    flags = real_etcd.arguments(msgspec.structs.replace(CONFIG, tls=TLS), await real_etcd.read_version(str(binary)))
+    expected = {f"--{peers}peer-skip-client-san-verification=true"}
+    if progress is not None:
+        expected.add(f"--{progress}watch-progress-notify-interval=1s")
+    assert {flag for flag in flags if any(word in flag for word in ("experimental", "progress", "-san-"))} == expected
+
+
 @pytest.mark.parametrize(("is_new", "serves_s", "starts_s"), [(True, 0.2, 0.2), (True, 60, 1), (False, 60, 0)])
 async def test_only_a_new_member_waits_for_the_previous_one(
-    autojump_clock: trio.abc.Clock, *, is_new: bool, serves_s: float, starts_s: float
+    autojump_clock: trio.abc.Clock, monkeypatch: pytest.MonkeyPatch, *, is_new: bool, serves_s: float, starts_s: float
 ) -> None:
+    async def read_version(binary: str) -> tuple[int, ...]:
+        return 3, 5, 0
+
+    monkeypatch.setattr(real_etcd, "read_version", read_version)
     async with FakeWorld(seed=1) as world, trio.open_nursery() as nursery:
 
         async def previous_member() -> None:
