@@ -1,4 +1,4 @@
-"""Virtual time for tests: the simulated world's own clock in place of trio's.
+"""The selection of tests, and virtual time: the simulated world's own clock in place of trio's.
 
 A test runs in virtual time if it or one of its fixtures requests `autojump_clock`. Its tasks run in the same order
 every time.
@@ -8,13 +8,33 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Sequence
 
+import hypothesis
 import pytest
 import trio
 
 from ha.world.sim.clock import SimClock
 from ha.world.sim.scheduling import deterministic
-from tests import machine
+from tests import machine, selection
 from tests.fakes.world import FakeWorld
+
+# No test fails because the machine is busy.
+hypothesis.settings.register_profile(
+    "untimed", hypothesis.settings.default, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("untimed")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.args_source != pytest.Config.ArgsSource.ARGS and not (config.option.markexpr or config.option.keyword):
+        config.option.markexpr = selection.QUICK
+
+
+def pytest_report_header(config: pytest.Config) -> list[str]:
+    return ["only the quick tests; `pytest tests` runs all"] if config.option.markexpr == selection.QUICK else []
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    selection.mark(item)
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ two tests. ``flock`` lets readers overtake a waiting writer, so both take a seco
 from __future__ import annotations
 
 import os
+import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from fcntl import LOCK_EX, LOCK_SH, LOCK_UN, flock
@@ -31,7 +32,9 @@ def shared() -> Iterator[None]:
 def exclusive() -> Iterator[None]:
     """Wait until the other running tests have ended, and keep new ones from starting."""
     flock(_LOCK, LOCK_UN)  # otherwise two callers would wait for each other
+    remaining_s, _ = signal.setitimer(signal.ITIMER_REAL, 0)  # the wait does not count towards the test's timeout
     _acquire(LOCK_EX)
+    signal.setitimer(signal.ITIMER_REAL, remaining_s)
     try:
         yield
     finally:

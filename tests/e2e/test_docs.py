@@ -9,27 +9,30 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from tests.programs import require
+
 ROOT = Path(__file__).parents[2]
 PAGES = [page for page in [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))] if "```bash" in page.read_text()]
 _BLOCK = re.compile(
     r'(?:<!-- exit: (?P<exit>\d+) -->\n)?```(?P<kind>bash|yaml title="(?P<file>[^"]+)")\n(?P<text>.*?)```', re.DOTALL
 )
+_PROGRAMS = {"--engine etcd": "etcd", "etcdctl": "etcdctl", "haproxy": "haproxy", "kubectl": "kubectl", "curl": "curl"}
+"""A text in a page's commands → the program that it needs."""
 _SECONDS = 240
 _UV = """\
 #!/bin/bash
-# "uv run ha ARGUMENTS". Exit code 3 is a documented answer where this machine is too busy for a verdict.
+# "uv run ha ARGUMENTS". If the machine is too busy for a verdict, note that and go on: the test ends as skipped.
 shift 2
 set -o pipefail
 {python} -m ha.cli.main "$@" | tee "$HOME/output"
 code=$?
-if [ $code = 3 ] && grep -q "too busy" "$HOME/output"; then code=0; fi
+if [ $code = 3 ] && grep -q "too busy" "$HOME/output"; then echo "ha $*" >>"$HOME/too-busy"; code=0; fi
 exit $code
 """
 
@@ -61,13 +64,13 @@ def test_commands_of_the_page_work(page: Path, directory: Path, environment: dic
         if block["file"]:
             (directory / block["file"]).write_text(block["text"])
         elif block["exit"]:
-            script.append(f"code=0; {{ {block['text'].strip()}\n}} || code=$?; test $code = {block['exit']}")
+            script.append(f"code=0; {{ {block['text'].strip()}\n}} || code=$?")
+            script.append(f"test $code = {block['exit']} || test -e ~/too-busy")
         else:
             script.append(block["text"])
-    needed = [program for program in ("kubectl", "haproxy", "etcdctl") if program in "\n".join(script)]
-    missing = [program for program in needed if shutil.which(program, path="/usr/sbin:" + os.environ["PATH"]) is None]
-    if missing and not os.environ.get("CI"):
-        pytest.skip(f"this machine has no {' and no '.join(missing)}")
+    for word, program in _PROGRAMS.items():
+        if word in "\n".join(script):
+            require(program)
     done = subprocess.run(
         ["bash", "-x", "-c", "\n".join(script)],
         cwd=directory,
@@ -78,3 +81,5 @@ def test_commands_of_the_page_work(page: Path, directory: Path, environment: dic
         check=False,
     )
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
+    if (busy := directory / "too-busy").exists():
+        pytest.skip(f"the machine was too busy for a verdict of: {busy.read_text().strip()}")

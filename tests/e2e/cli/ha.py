@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 import time
-from contextlib import nullcontext
 from pathlib import Path
+
+import pytest
 
 from tests import machine
 
@@ -45,19 +45,21 @@ def wait_for_output(*arguments: str, home: Path, containing: str = "") -> str:
         assert time.monotonic() < deadline_s, done.stdout + done.stderr
 
 
-def passing_run(file: str | Path, directory: Path, *, seed: int, alone: bool = False) -> dict:
-    """Return the result of a run that must pass. With `alone`, no other test runs at the same time.
+def passing_run(file: str | Path, directory: Path, *, seed: int) -> dict:
+    """Return the result of a run that must pass. No other test runs at the same time.
 
-    If the machine was too busy for a verdict, retry alone.
+    Skip the test if other programs kept the machine too busy for a verdict.
     """
-    for attempt in range(3):
-        shutil.rmtree(directory, ignore_errors=True)
-        with machine.exclusive() if alone or attempt else nullcontext():
-            done = ha("run", file, "--json", "--seed", str(seed), "--out", directory)
-        if done.returncode != 3 or "too busy" not in done.stdout + done.stderr:
-            break
+    with machine.exclusive():
+        done = ha("run", file, "--json", "--seed", str(seed), "--out", directory)
+    skip_if_too_busy(done, directory)
     assert done.returncode == 0, done.stdout + done.stderr
     return json.loads(done.stdout)
+
+
+def skip_if_too_busy(done: subprocess.CompletedProcess[str], directory: Path) -> None:
+    if done.returncode == 3 and "too busy" in done.stdout + done.stderr:
+        pytest.skip(f"the machine was too busy for a verdict; the run is in {directory}")
 
 
 def start(*arguments: str | Path) -> subprocess.Popen[bytes]:

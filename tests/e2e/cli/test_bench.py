@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import shutil
 from pathlib import Path
 
 import msgspec
@@ -13,6 +11,7 @@ import pytest
 from ha.history.benchmark import BenchmarkResult
 from tests.e2e.cli.ha import ha, processes_of
 from tests.e2e.etcd.real_etcd import etcd_binary
+from tests.programs import require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(120)]
 
@@ -37,8 +36,7 @@ cases:
 
 def test_a_store_is_compared_with_the_real_etcd(tmp_path: Path) -> None:
     etcd_binary()
-    if shutil.which("h2load") is None and os.environ.get("CI") != "true":
-        pytest.skip("no h2load here: install the package nghttp2-client")
+    require("h2load")
     file, out = tmp_path / "small.yaml", tmp_path / "run"
     file.write_text(SMALL)
     done = ha("bench", file, "--json", "--out", out)

@@ -13,7 +13,7 @@ import pytest
 from ha.history.benchmark import BenchmarkResult, Row
 from tests.e2e.cli.ha import ha, processes_of, start, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
-from tests.unit.balancer.test_haproxy import haproxy_binary
+from tests.programs import require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(120)]
 
@@ -65,7 +65,7 @@ def measured(tmp_path: Path, text: str, exit_code: int) -> dict[str, Row]:
 
 
 def test_a_load_balancer_is_compared_with_haproxy(tmp_path: Path) -> None:
-    haproxy_binary()  # fails without one
+    require("haproxy")  # fails without one
     rows = measured(tmp_path, LOAD_BALANCER, 1)
     later = rows.pop("added to one GET")
     assert list(rows) == ["gets, 1 at once", "gets, 8 at once", "connections, 4 at once", "bulk, 2 at once"]
@@ -108,7 +108,7 @@ def test_memory_is_measured_with_and_without_objects(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("measure", [FAILOVER, LOAD_BALANCER], ids=["failover", "load-balancer"])
 def test_ctrl_c_leaves_no_process(tmp_path: Path, measure: str) -> None:
-    etcd_binary(), haproxy_binary()  # fails without them
+    etcd_binary(), require("haproxy")  # fails without them
     file, out = tmp_path / "small.yaml", tmp_path / "run"
     file.write_text(HEADER + measure)
     bench = start("bench", file, "--out", out)

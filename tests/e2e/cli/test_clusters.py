@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import signal
 import ssl
 import subprocess
@@ -23,6 +22,7 @@ from ha.metrics import parse
 from ha.spec.load import load_scenario
 from tests.e2e.browser import chromium
 from tests.e2e.cli.ha import COMMAND, ha, processes_of, wait_for_output, wait_gone
+from tests.programs import require
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page
@@ -68,10 +68,7 @@ def _get(home: Path, target: str, holder: str = "", *, trust: str = "kubernetes"
 
 
 def _kubectl(home: Path, *arguments: str) -> str:
-    if shutil.which("kubectl") is None:
-        if os.environ.get("CI"):
-            pytest.fail("kubectl is missing, and CI must test with it")
-        pytest.skip("kubectl is not installed")
+    require("kubectl")
     command = ["kubectl", "--kubeconfig", _state(home)["kubeconfig"], *arguments]
     done = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
     assert done.returncode == 0, done.stderr

@@ -14,7 +14,7 @@ from ha.history.result import Result
 from ha.report import text
 from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
-from tests.unit.balancer.test_haproxy import haproxy_binary
+from tests.programs import require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
@@ -46,7 +46,7 @@ experiment:
 @pytest.fixture(scope="module")
 def done(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict, Path]:
     """A run with the real HAProxy: result and run directory."""
-    haproxy_binary()  # there must be one
+    require("haproxy")  # there must be one
     directory = tmp_path_factory.mktemp("real-haproxy")
     file = directory / "scenario.yaml"
     file.write_text(SCENARIO)
@@ -90,7 +90,7 @@ def test_it_is_the_process_of_the_load_balancers_node_and_started_again_when_kil
 def _status_for_stranger(target: str, *options: str, scheme: str = "https") -> int:
     """Send a request without credentials; under root as another user. Return its status, or 0 if it is refused."""
     command = [
-        "curl",
+        str(require("curl")),
         "-sk",
         "--noproxy",
         "*",
@@ -108,7 +108,7 @@ def _status_for_stranger(target: str, *options: str, scheme: str = "https") -> i
 def test_a_cluster_with_haproxy_stays_and_refuses_other_users(tmp_path: Path) -> None:
     """HAProxy and the real etcd accept connections of every user."""
     etcd_binary()  # there must be one
-    haproxy_binary()  # there must be one
+    require("haproxy")  # there must be one
     file = tmp_path / "t.yaml"
     nodes = "nodes: [{role: control-plane, count: 2}, {role: etcd}]\netcd: {topology: external}\ntimings: fast\n"
     file.write_text("apiVersion: ha/v1\nkind: Topology\nname: mine\n" + nodes)

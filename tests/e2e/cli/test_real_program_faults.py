@@ -9,7 +9,7 @@ import pytest
 
 from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary
-from tests.unit.balancer.test_haproxy import haproxy_binary
+from tests.programs import require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
@@ -95,7 +95,7 @@ def test_links_between_real_members_and_their_disks(tmp_path: Path) -> None:
 
 def test_links_between_the_real_programs_and_ours(tmp_path: Path) -> None:
     etcd_binary()  # there must be one
-    haproxy_binary()
+    require("haproxy")
     result, events = run(tmp_path, OTHERS)
     cut = result["faults"][0]
     down = [event["at_s"] for event in events if event["event"] == "backend" and not event["up"]]

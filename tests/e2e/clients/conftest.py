@@ -1,7 +1,4 @@
-"""A cluster, and the clients that people have: kubectl and helm from `.ci/clients`.
-
-A missing client skips its tests. With the variable CI set, it fails them.
-"""
+"""A cluster, and the clients that people have: kubectl and helm from `.ci/clients`."""
 
 from __future__ import annotations
 
@@ -18,6 +15,7 @@ import pytest
 from tests.e2e.cli.ha import ha, wait_gone
 from tests.fakes.apiserver import DENIAL
 from tests.fakes.crontabs import crontab, definition
+from tests.programs import require
 
 RECENT = Path(__file__).parents[3] / ".clients"
 
@@ -105,11 +103,3 @@ def write_chart(directory: Path, files: dict[str, str]) -> None:
     (directory / "templates").mkdir()
     for file, text in files.items():
         (directory / file).write_text(text)
-
-
-def require(program: Path) -> Path:
-    if program.exists():
-        return program
-    if os.environ.get("CI"):
-        pytest.fail("a client is missing, and CI must test with it: run .ci/clients")
-    pytest.skip(f"{program} is not installed")

@@ -13,9 +13,10 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cli.ha import COMMAND
-from tests.e2e.clients.conftest import RECENT, require, running_cluster
+from tests.e2e.clients.conftest import RECENT, running_cluster
 from tests.e2e.clients.test_python_clients import run_program
 from tests.e2e.clients.test_strangers import assert_every_port_refuses_other_users
+from tests.programs import require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
 

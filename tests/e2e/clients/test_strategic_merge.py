@@ -1,8 +1,6 @@
 """``kubectl patch --local`` contains upstream's implementation, so it checks the examples of the conformance tests."""
 
 import json
-import os
-import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -11,15 +9,13 @@ import pytest
 
 from ha.controlplane.apiserver.validation import prune
 from tests.conformance.kubernetes.strategic_merge_cases import CASES, FINALIZERS, INVALID, INVALID_FOR
+from tests.programs import require
 
 EXAMPLES = [("spec", case) for case in CASES] + [("metadata", case) for case in FINALIZERS]
 
 
 def patch_locally(directory: Path, pod: dict[str, Any], patch: dict[str, Any]) -> subprocess.CompletedProcess[str]:
-    if shutil.which("kubectl") is None:
-        if os.environ.get("CI"):
-            pytest.fail("kubectl is missing, and CI must test with it")
-        pytest.skip("kubectl is not installed")
+    require("kubectl")
     file = directory / "pod.json"
     file.write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", **pod}))
     command = ["kubectl", "patch", "--local", "--type=strategic", "-o=json", "-f", str(file), "-p", json.dumps(patch)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-import os
+import re
 import socket
 import subprocess
 from collections.abc import AsyncIterator, Mapping
@@ -12,7 +12,6 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-import pytest
 import trio
 
 from ha import http
@@ -20,9 +19,10 @@ from ha.etcd import member
 from ha.etcd.real_etcd import Config, arguments
 from ha.world import Address
 from ha.world.real.disk import RealDisk
-from ha.world.real.external_programs import ExternalProgramError, find_etcd
+from ha.world.real.external_programs import find_etcd
 from ha.world.real.host import Log, NoProcesses, RealHost
 from ha.world.real.network import LoopbackNetwork, Subnet
+from tests.programs import require
 
 LOOPBACK = LoopbackNetwork("127.0.0.1")
 
@@ -56,13 +56,12 @@ async def our_member(directory: Path, **settings: Any) -> AsyncIterator[Address]
 
 @functools.cache
 def etcd_binary() -> str:
-    """Return the path of a real etcd. Without one, skip the test, or fail it in CI."""
-    try:
-        return find_etcd().path
-    except ExternalProgramError as error:
-        if os.environ.get("CI") == "true":
-            pytest.fail(f"CI must have a real etcd: {error}")
-        pytest.skip(f"no real etcd here: {error}; {error.advice}")
+    return str(require("etcd"))
+
+
+@functools.cache
+def etcd_version() -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", find_etcd(etcd_binary()).version)[:3]))
 
 
 def free_ports(count: int) -> list[int]:
@@ -89,7 +88,7 @@ def start_real_etcd(directory: Path, name: str, peers: Mapping[str, int], client
         snapshot_count=10_000,
         progress_s=0.2,
     )
-    command = [*arguments(config), "--unsafe-no-fsync", "--log-level=fatal"]
+    command = [*arguments(config, etcd_version()), "--unsafe-no-fsync", "--log-level=fatal"]
     (directory / name).mkdir(exist_ok=True)
     with (directory / f"{name}.log").open("wb") as log:
         return subprocess.Popen(command, stdout=log, stderr=log, cwd=directory / name)

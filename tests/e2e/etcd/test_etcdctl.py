@@ -16,12 +16,13 @@ import trio
 
 from tests.e2e.cli.ha import COMMAND, ha, wait_gone
 from tests.e2e.etcd.real_etcd import etcd_binary, our_member, real_etcd
+from tests.programs import require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
 
 def start(endpoints: str, *arguments: str) -> subprocess.Popen[str]:
-    command = [str(Path(etcd_binary()).with_name("etcdctl")), *arguments]
+    command = [str(require(Path(etcd_binary()).with_name("etcdctl"))), *arguments]
     environment = os.environ | {"ETCDCTL_ENDPOINTS": endpoints}
     pipe = subprocess.PIPE
     return subprocess.Popen(command, env=environment, stdin=pipe, stdout=pipe, stderr=pipe, text=True)

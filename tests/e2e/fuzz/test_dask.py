@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import subprocess
 import sys
@@ -17,15 +16,9 @@ from ha.fuzz.dask import ClusterError, cluster
 from ha.fuzz.tasks import Space
 from ha.fuzz.workers import WorkerLostError, processes
 from ha.spec.load import load_topology
+from tests.programs import require_package
 
 _ROOT = Path(__file__).parents[3]
-
-
-def _need_dask() -> None:
-    if importlib.util.find_spec("distributed") is None:
-        if os.environ.get("CI"):
-            pytest.fail("distributed is missing, and CI must test with it")
-        pytest.skip("Dask is not installed (uv sync --extra cluster)")
 
 
 _PROGRAM = """
@@ -41,7 +34,7 @@ if __name__ == "__main__":
 @pytest.fixture
 def scheduler(tmp_path: Path) -> Iterator[str]:
     """The address of a cluster with one worker. It does not retry a task that killed a worker."""
-    _need_dask()
+    require_package("distributed")
     program = tmp_path / "cluster.py"
     program.write_text(_PROGRAM)
     environment = {**os.environ, "PYTHONPATH": str(_ROOT), "DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES": "0"}
@@ -81,7 +74,7 @@ async def test_a_path_grows_the_same_tree_on_a_cluster(scheduler: str) -> None:
 
 
 async def test_an_unreachable_cluster_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    _need_dask()
+    require_package("distributed")
     monkeypatch.setattr("ha.fuzz.dask._CONNECT_S", 0.5)
     with pytest.raises(ClusterError, match="no Dask scheduler answers"):
         async with cluster("tcp://127.0.0.1:9"):
@@ -96,7 +89,7 @@ async def test_without_dask_the_error_names_the_extra_to_install(monkeypatch: py
 
 
 async def test_a_malformed_address_starts_no_client(monkeypatch: pytest.MonkeyPatch) -> None:
-    _need_dask()
+    require_package("distributed")
     monkeypatch.setattr("distributed.Client", None)
     with pytest.raises(ClusterError, match="port"):
         async with cluster("scheduler"):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 from pathlib import Path
 
@@ -10,29 +9,21 @@ import pytest
 
 from ha.balancer import Config
 from ha.balancer.haproxy import BackendState, configuration, parse_statistics
+from ha.cluster.certificates import _API_NAMES
 from ha.world import Credentials
-from ha.world.real.external_programs import ExternalProgramError, find_haproxy
+from tests.programs import require
 
 BACKENDS = {f"control-plane-{i}": f"127.1.0.{9 + i}:6443" for i in (1, 2, 3)}
 
 
-def haproxy_binary() -> str:
-    """The path of HAProxy. Without one, skips the test, or fails it in CI."""
-    try:
-        return find_haproxy().path
-    except ExternalProgramError as error:
-        if os.environ.get("CI") == "true":
-            pytest.fail(f"CI must have a real HAProxy: {error}")
-        pytest.skip(f"no real HAProxy here: {error}; {error.advice}")
-
-
+@pytest.mark.program
 @pytest.mark.parametrize("interval_s", [0.1, 1.0, 10.0])
 def test_haproxy_accepts_the_configuration_without_warnings(tmp_path: Path, interval_s: float) -> None:
     """With -dW, warnings are errors."""
     config = Config(backends=BACKENDS, check_interval_s=interval_s, check_timeout_s=max(0.5, interval_s))
     file = tmp_path / "haproxy.cfg"
     file.write_text(configuration(config, "127.1.0.9", "127.1.9.0/24"))
-    done = subprocess.run([haproxy_binary(), "-c", "-dW", "-f", file], capture_output=True, text=True, check=False)
+    done = subprocess.run([require("haproxy"), "-c", "-dW", "-f", file], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
 
 
@@ -56,6 +47,12 @@ def test_handshake_of_a_check_gets_the_whole_timeout() -> None:
     text = configuration(config, "127.1.0.9", "127.1.9.0/24")
     assert "inter 500ms fastinter 25ms downinter 100ms" in text
     assert "verify required ca-file '/a b/ca.crt'" in text
+
+
+def test_host_of_a_check_is_a_name_in_the_certificates() -> None:
+    """HAProxy 3.3 sends it as SNI, and compares that with the DNS names of a certificate, not with its addresses."""
+    text = configuration(Config(backends=BACKENDS, check_tls=Credentials("ca.crt")), "127.1.0.9", "127.1.9.0/24")
+    assert text.partition(" hdr Host ")[2].split()[0] in _API_NAMES
 
 
 def test_statistics_contain_the_state_of_every_backend() -> None:

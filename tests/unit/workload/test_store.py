@@ -113,5 +113,13 @@ def test_other_leases_are_abandoned_or_revoked() -> None:
 
 def test_one_key_is_enough() -> None:
     generator = make_generator(keys=["store/0"])
+    transactions = []
     for n in range(300):
-        generator.update(done(generator.next(0.0), StoreAnswer(n + 2, ttl_s=TTL_S)))
+        request = generator.next(0.0)
+        if not isinstance(request, Compact):  # it would be repeated until it is refused
+            generator.update(done(request, StoreAnswer(n + 2, ttl_s=TTL_S)))
+        if isinstance(request, Txn):
+            transactions.append(request)
+    branches = [branch for txn in transactions for branch in (txn.success, txn.failure)]
+    written = {tuple(op.key for op in branch if isinstance(op, Put)) for branch in branches}
+    assert written == {(), ("store/0",)}, "etcd rejects a transaction that writes a key twice"

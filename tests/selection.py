@@ -1,0 +1,45 @@
+"""Which tests are slow, and which need another program. ``pytest`` without a path, -m or -k runs neither kind.
+
+The tables mark whole directories and files, by the beginning of a test's id. Elsewhere, mark the test itself.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+QUICK = "not slow and not program"
+"""The marker expression of the README's command. `.ci/run` runs its complement too."""
+
+_SLOW = (
+    "tests/e2e/",
+    "tests/simulation/",
+    "tests/properties/test_bit_flips.py::test_any_flipped_bit",
+    "tests/properties/test_linearizability_against_brute_force.py::test_verdict_on_histories_with_revisions",
+    "tests/properties/test_raft_chaos.py",
+)
+_NOT_SLOW = (
+    "tests/e2e/test_main_job.py",
+    "tests/e2e/world/test_external_programs.py",
+    "tests/simulation/test_regressions.py",
+)
+"""Exceptions from `_SLOW`."""
+_PROGRAM = (
+    "tests/e2e/cli/test_bench.py",
+    "tests/e2e/cli/test_bench_clusters.py",
+    "tests/e2e/cli/test_clusters.py",
+    "tests/e2e/cli/test_haproxy.py",
+    "tests/e2e/cli/test_real_",
+    "tests/e2e/cli/test_run_simulated.py",
+    "tests/e2e/clients/",
+    "tests/e2e/cluster/",
+    "tests/e2e/etcd/",
+    "tests/e2e/test_docs.py",
+    "tests/simulation/test_replay.py::test_kubectl",
+)
+
+
+def mark(item: pytest.Item) -> None:
+    if item.nodeid.startswith(_SLOW) and not item.nodeid.startswith(_NOT_SLOW):
+        item.add_marker(pytest.mark.slow)
+    if item.nodeid.startswith(_PROGRAM):
+        item.add_marker(pytest.mark.program)
