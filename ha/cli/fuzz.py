@@ -40,6 +40,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     healed: int
     inconclusive: int
     wall_s: float
+    seeds_per_s: float
     cases_per_s: float
     virtual_s: float
     struck: int
@@ -149,6 +150,7 @@ def _found(space: Space, limits: Limits, tally: Tally, *, interrupted: bool) -> 
         healed=tally.healed,
         inconclusive=tally.inconclusive,
         wall_s=round(tally.wall_s, 3),
+        seeds_per_s=round(tally.seeds / tally.wall_s, 3) if tally.wall_s else 0.0,
         cases_per_s=round(tally.cases / tally.wall_s, 3) if tally.wall_s else 0.0,
         virtual_s=round(tally.virtual_s, 3),
         struck=tally.attested_faults,
