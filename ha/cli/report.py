@@ -5,6 +5,8 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
+import msgspec
+
 from ha.cli import errors
 from ha.cli.console import show_summary
 from ha.cli.errors import CommandError
@@ -20,6 +22,7 @@ def report(arguments: argparse.Namespace) -> int:
         run = load(directory)
     except RunDirectoryError as error:
         raise CommandError(str(error), errors.BAD_INPUT) from error
+    run = msgspec.structs.replace(run, result=msgspec.structs.replace(run.result, run_dir=str(directory)))  # if moved
     write(run, directory, replay=replay.render(run))
     if arguments.json:
         show_json(run.result)
