@@ -14,6 +14,7 @@ import re
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -70,7 +71,7 @@ class LocalCluster:
     def state(self) -> ClusterState | None:
         """The content of cluster.json; None if the keeper is dead or not ready. Raises DamagedError."""
         try:
-            state = msgspec.json.decode(self.file.read_bytes(), type=ClusterState)
+            state = _decode_state(self.file.read_bytes())
         except FileNotFoundError:
             return None
         except (msgspec.MsgspecError, UnicodeDecodeError) as error:
@@ -122,6 +123,14 @@ class LocalCluster:
             self.lock.unlink()
 
 
+def _decode_state(data: bytes) -> ClusterState:
+    """Decode the cluster.json of any release. The first one had neither a live view nor TLS."""
+    fields = msgspec.json.decode(data, type=dict[str, Any])
+    if "page" not in fields and isinstance(fields.get("shape"), dict):
+        fields |= {"page": "", "shape": {"security": "none", **fields["shape"]}}
+    return msgspec.convert(fields, ClusterState, str_keys=True)
+
+
 def is_name(name: str) -> bool:
     """Whether a cluster may have this name."""
     return _NAME.fullmatch(name) is not None
@@ -158,10 +167,15 @@ def existing_cluster(name: str) -> LocalCluster:
 
 def running_cluster(name: str | None) -> ClusterState:
     """The state of the cluster of a name, or of the only one that is running. Raises CommandError."""
-    up = {cluster.name: cluster for cluster in local_clusters() if cluster.condition() is Condition.UP}
+    clusters = local_clusters()
+    up = {cluster.name: cluster for cluster in clusters if cluster.condition() is Condition.UP}
     if name is None and len(up) == 1:
         name = next(iter(up))
     if name is None or name not in up:
+        for cluster in clusters:
+            is_meant = cluster.name == name or (name is None and not up)
+            if is_meant and cluster.condition() is Condition.DAMAGED:
+                raise CommandError(cluster.explain(), errors.BAD_INPUT)
         if not up:
             raise CommandError("no cluster is running; start one with 'ha up stacked-3'", errors.BAD_INPUT)
         what = f"no cluster {name!r}" if name is not None else "several clusters are running: name one"

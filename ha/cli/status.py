@@ -19,6 +19,7 @@ from ha.cli.console import result_console, show
 from ha.cli.interrupts import is_interrupt
 from ha.cli.json_output import show_json
 from ha.cli.local_clusters import Condition, DamagedError, LocalCluster, existing_cluster, local_clusters
+from ha.cli.quorum import Members, quorum_loss
 from ha.cluster.ports import KUBE_PROXY
 from ha.cluster.view import MemberStatus, leader_of, member_status
 from ha.etcd import REFUSED, SERVING
@@ -31,6 +32,7 @@ from ha.kube.kinds import NODE
 from ha.world import Address, Network
 from ha.world.real.network import LoopbackNetwork
 
+_NO_LIVE_VIEW = "no live view: an older ha started this cluster; 'ha down' and 'ha up' add it"
 _TIMEOUT_S = 1.0
 _WATCH_PERIOD_S = 1.0
 
@@ -63,13 +65,22 @@ class ClusterReport(msgspec.Struct, frozen=True, kw_only=True):
     etcd_leader: str | None
     term: int | None
     page: str
-    """The address of the live view."""
+    """The address of the live view. Empty if the version that started the cluster has none."""
     kubeconfig: str | None
     etcd_endpoints: list[str]
     etcdctl_environment: dict[str, str]
     insecure: bool
     healthy: bool
     nodes: list[NodeReport]
+    quorum_loss: str | None = None
+    """Why the etcd members are too few to elect a leader. None: they are enough."""
+
+
+async def query_members(state: ClusterState) -> Members:
+    """Query the etcd members at once, each with a timeout of one second."""
+    responses = _Responses(state)
+    await responses.gather_members()
+    return responses.members
 
 
 async def query(state: ClusterState) -> ClusterReport:
@@ -111,6 +122,7 @@ async def query(state: ClusterState) -> ClusterReport:
         insecure=state.shape.insecure,
         healthy=healthy,
         nodes=nodes,
+        quorum_loss=quorum_loss(responses.members),
     )
 
 
@@ -130,8 +142,7 @@ class _Responses:
     async def gather(self) -> None:
         state = self._state
         async with trio.open_nursery() as nursery:
-            for node, address in state.members.items():
-                nursery.start_soon(self._query_member, node, address)
+            nursery.start_soon(self.gather_members)
             for node, address in state.api_servers.items():
                 nursery.start_soon(self._query_api_server, node, address)
             for record in state.nodes:
@@ -142,6 +153,11 @@ class _Responses:
                 nursery.start_soon(self._query_conditions, state.endpoint)
             if state.balancer_stats is not None:
                 nursery.start_soon(self._query_balancer, state.balancer_stats)
+
+    async def gather_members(self) -> None:
+        async with trio.open_nursery() as nursery:
+            for node, address in self._state.members.items():
+                nursery.start_soon(self._query_member, node, address)
 
     def api_server(self, node: str) -> str | None:
         return ("ready" if self.ready[node] else "not ready") if node in self.ready else None
@@ -155,7 +171,11 @@ class _Responses:
         return "leader" if node == leader else "learner" if member.is_learner else "follower"
 
     async def _query_member(self, node: str, address: str) -> None:
-        self.members[node] = await member_status(Client(self._net, Address.parse(address)), timeout_s=_TIMEOUT_S)
+        client = Client(self._net, Address.parse(address))
+        try:
+            self.members[node] = await member_status(client, timeout_s=_TIMEOUT_S)
+        finally:
+            await client.aclose()
 
     async def _query_api_server(self, node: str, address: str) -> None:
         self.ready[node] = await _status(self._net, Address.parse(address), "/readyz") == 200
@@ -226,9 +246,10 @@ def _watch(clusters: Sequence[LocalCluster]) -> None:
 
 def render(report: ClusterReport) -> RenderableType:
     """The health of a cluster as a table."""
-    health, style = ("healthy", "green") if report.healthy else ("degraded", "red")
     leader = f"{report.etcd_leader or 'none'}, term {'unknown' if report.term is None else report.term}"
-    lines = [Text.assemble((report.name, "bold"), f" ({report.topology}, {report.etcd} etcd): ", (health, style))]
+    lines = [Text.assemble((report.name, "bold"), f" ({report.topology}, {report.etcd} etcd): ", _health(report))]
+    if report.quorum_loss is not None:
+        lines.append(Text(f"  {report.quorum_loss}", "red"))
     if report.endpoint is None:
         lines.append(Text(f"  etcd leader {leader}"))
     else:
@@ -236,7 +257,7 @@ def render(report: ClusterReport) -> RenderableType:
         scheme = "http" if report.insecure else "https"
         lines.append(Text(f"  endpoint {scheme}://{report.endpoint}{state} · etcd leader {leader}"))
         lines.append(Text(f"  KUBECONFIG={report.kubeconfig}"))
-    lines.append(Text(f"  live view {report.page}"))
+    lines.append(Text(f"  live view {report.page}" if report.page else f"  {_NO_LIVE_VIEW}"))
     lines += [Text(f"  {variable}={value}") for variable, value in report.etcdctl_environment.items()]
     table = Table(box=None, padding=(0, 1, 0, 0), header_style="bold")
     for column in ("NODE", "ROLE", "ADDRESS", "READY", "API SERVER", "ETCD", "PROXY"):
@@ -246,6 +267,14 @@ def render(report: ClusterReport) -> RenderableType:
         table.add_row(*(cell or "-" for cell in cells))
     refused = [Text(f"  etcd on {node.name} {node.refused}") for node in report.nodes if node.refused is not None]
     return Group(*lines, table, *refused)
+
+
+def _health(report: ClusterReport) -> Text:
+    if report.healthy:
+        return Text("healthy", "green")
+    if report.quorum_loss is not None:
+        return Text("down, etcd has no quorum", "red")
+    return Text("degraded", "yellow") if report.etcd_leader else Text("down, etcd has no leader", "red")
 
 
 def _refusal(state: ClusterState, node: str) -> str | None:

@@ -6,8 +6,8 @@ import argparse
 import sys
 import termios
 import tty
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from datetime import datetime
 from textwrap import wrap
 
@@ -18,14 +18,15 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from ha.cli import errors
+from ha.cli import errors, status
 from ha.cli.console import result_console, show
 from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import running_cluster
+from ha.cli.quorum import Members, quorum_loss
 from ha.experiment.cluster_state import ClusterState
 from ha.http import Client, HttpError
-from ha.live.snapshot import NodeState, Snapshot
+from ha.live.snapshot import Health, NodeState, Snapshot
 from ha.metrics import parse
 from ha.report.text import seconds
 from ha.world import Address
@@ -42,7 +43,8 @@ _ENTRY_STYLES = {"fault": "red", "undo": "bold", "good": "", "bad": ""}
 
 
 def top(arguments: argparse.Namespace) -> int:
-    observed = _Observed(running_cluster(arguments.name))
+    state = running_cluster(arguments.name)
+    observed = _Observed(state) if state.page else _Queried(state)
     if arguments.once or not (sys.stdout.isatty() and sys.stdin.isatty()):
         try:
             show(run_interruptible(observed.observe_once), wrap=False)
@@ -52,6 +54,23 @@ def top(arguments: argparse.Namespace) -> int:
     with suppress(InterruptedByUserError):
         run_interruptible(observed.refresh)
     return errors.OK
+
+
+class _Queried:
+    """A cluster without a live view: the table of ``ha status`` is all that is known."""
+
+    def __init__(self, state: ClusterState) -> None:
+        self._state = state
+
+    async def observe_once(self) -> RenderableType:
+        return status.render(await status.query(self._state))
+
+    async def refresh(self) -> None:
+        """Show the cluster until the user presses q."""
+        async with _screen() as screen:
+            while True:
+                screen.update(await self.observe_once(), refresh=True)
+                await trio.sleep(_RATE_PERIOD_S)
 
 
 class _Observed:
@@ -66,34 +85,34 @@ class _Observed:
         self._requests: dict[str, tuple[float, float]] = {}
         """By node: when they were counted last, and their number."""
         self._rates: dict[str, float] = {}
+        self._members: Members = {}
 
     async def observe_once(self) -> RenderableType:
         """Observe until the state and the request rates are known."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._receive)
-            await self._measure_rates()
+            await self._poll()
             await trio.sleep(_RATE_PERIOD_S)
             with trio.move_on_after(_STARTS_WITHIN_S):
-                while self._latest is None or self._latest.health.state == "waiting":
+                while self._latest is None or not self._is_complete(self._latest):
                     await self._changed.wait()
-            await self._measure_rates()
+            await self._poll()
             nursery.cancel_scope.cancel()
         return self.render(_LINES)
 
+    def _is_complete(self, latest: Snapshot) -> bool:
+        """Whether waiting would add nothing. Without a quorum the clients of the live view never start."""
+        is_observed = any(node.etcd for node in latest.nodes)
+        return latest.health.state != "waiting" or (is_observed and quorum_loss(self._members) is not None)
+
     async def refresh(self) -> None:
         """Show the cluster until the user presses q."""
-        with _single_keys(), Live(console=result_console(), auto_refresh=False, screen=True) as screen:
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._receive)
-                nursery.start_soon(self._follow_rates)
-                nursery.start_soon(self._redraw, screen)
-                await _wait_for_key(b"q")
-                nursery.cancel_scope.cancel()
-
-    async def _redraw(self, screen: Live) -> None:
-        while True:
-            screen.update(self.render(screen.console.height), refresh=True)
-            await trio.sleep(_REFRESH_S)
+        async with _screen() as screen, trio.open_nursery() as nursery:
+            nursery.start_soon(self._receive)
+            nursery.start_soon(self._keep_polling)
+            while True:
+                screen.update(self.render(screen.console.height), refresh=True)
+                await trio.sleep(_REFRESH_S)
 
     # --- what is observed
 
@@ -114,15 +133,17 @@ class _Observed:
             raise CommandError(f"cluster {self._state.name} does not respond: {error}") from error
         raise CommandError(f"cluster {self._state.name} has stopped")
 
-    async def _follow_rates(self) -> None:
+    async def _keep_polling(self) -> None:
         while True:
-            await self._measure_rates()
+            await self._poll()
             await trio.sleep(_RATE_PERIOD_S)
 
-    async def _measure_rates(self) -> None:
+    async def _poll(self) -> None:
+        """Query what the live view does not observe: request rates, and which members can vote."""
         async with trio.open_nursery() as nursery:
             for node, address in self._state.api_servers.items():
                 nursery.start_soon(self._measure_rate, node, Address.parse(address))
+            self._members = await status.query_members(self._state)
 
     async def _measure_rate(self, node: str, address: Address) -> None:
         client = Client(self._net, address)
@@ -149,7 +170,24 @@ class _Observed:
         if latest is None:
             return Text(f"Connecting to cluster {self._state.name}")
         now_s = latest.now_s + trio.current_time() - self._received_s
-        return draw(latest, self._rates, name=self._state.name, now_s=now_s, height=height)
+        return draw(with_members(latest, self._members), self._rates, name=self._state.name, now_s=now_s, height=height)
+
+
+def with_members(latest: Snapshot, members: Members) -> Snapshot:
+    """Add what the members report about themselves: which are learners, and whether an election can succeed."""
+    learners = {node for node, member in members.items() if member is not None and member.is_learner}
+    nodes = [
+        msgspec.structs.replace(node, etcd="learner") if node.name in learners and node.etcd == "follower" else node
+        for node in latest.nodes
+    ]
+    health = latest.health
+    if members and all(node.etcd != "leader" for node in nodes):
+        loss = quorum_loss(members)
+        if loss is not None and health.state != "down":
+            health = Health("down", "No quorum", reason=f". {loss}")
+        elif health.reason:
+            health = msgspec.structs.replace(health, reason=f". {loss or 'etcd has no leader'}")
+    return msgspec.structs.replace(latest, health=health, nodes=nodes)
 
 
 def draw(latest: Snapshot, rates: Mapping[str, float], *, name: str, now_s: float, height: int) -> RenderableType:
@@ -211,7 +249,21 @@ def _clock(latest: Snapshot, at_s: float) -> str:
     return datetime.fromtimestamp(latest.epoch_s + at_s).astimezone().strftime("%H:%M:%S")
 
 
-# --- the keyboard
+# --- the terminal
+
+
+@asynccontextmanager
+async def _screen() -> AsyncIterator[Live]:
+    """Take over the terminal. Pressing q cancels the block."""
+    with _single_keys(), Live(console=result_console(), auto_refresh=False, screen=True) as screen:
+        async with trio.open_nursery() as nursery:
+
+            async def quit_at_key() -> None:
+                await _wait_for_key(b"q")
+                nursery.cancel_scope.cancel()
+
+            nursery.start_soon(quit_at_key)
+            yield screen
 
 
 @contextmanager

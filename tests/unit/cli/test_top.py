@@ -4,7 +4,8 @@ from io import StringIO
 
 from rich.console import Console
 
-from ha.cli.top import draw
+from ha.cli.top import draw, with_members
+from ha.cluster.view import MemberStatus
 from ha.live.snapshot import snapshot
 from tests.unit.live.sample import observed
 from tests.unit.report.sample import GAP_S, KILL_S, VICTIM
@@ -28,3 +29,23 @@ def test_outage_is_counted_while_it_lasts_and_then_shown_with_the_new_leader() -
     [leader] = [line.split() for line in after if " leader " in line and "ready" in line]
     assert leader[0] != VICTIM
     assert any(line.startswith("writes") and "642 ms" in line for line in after)
+
+
+def member(*, is_learner: bool = False) -> MemberStatus:
+    return MemberStatus(member_id="1", leader_id="0", term=1, revision=1, is_learner=is_learner)
+
+
+def test_members_without_their_data_hold_no_election() -> None:
+    during = snapshot(observed(KILL_S + GAP_S / 2), now_s=KILL_S + GAP_S / 2, epoch_s=1.7e9)
+    survivor, wiped = (node.name for node in during.nodes if node.etcd == "follower")
+    shown = with_members(during, {VICTIM: None, survivor: member(), wiped: member(is_learner=True)})
+    assert shown.health.state == "down"
+    assert "electing" not in shown.health.reason
+    assert f"{wiped} lost its data" in shown.health.reason
+    assert [node.name for node in shown.nodes if node.etcd == "learner"] == [wiped]
+
+
+def test_members_that_all_respond_may_still_be_cut_off_from_each_other() -> None:
+    during = snapshot(observed(KILL_S + GAP_S / 2), now_s=KILL_S + GAP_S / 2, epoch_s=1.7e9)
+    shown = with_members(during, {node.name: member() for node in during.nodes if node.etcd})
+    assert shown.health.reason == ". etcd has no leader"
