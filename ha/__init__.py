@@ -1,3 +1,3 @@
 """A highly available cluster on one machine, a failure, and a checked verdict."""
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"

@@ -185,7 +185,17 @@ def _chaos(commands: _Commands[argparse.ArgumentParser]) -> None:
         epilog="A target is a node, a role, etcd-leader and so on, as in experiments.",
     )
     parser.add_argument("--name", help="the cluster (default: the only one)")
+    parser.add_argument("--list", action=_ListFaults, nargs=0, help="show all faults, like 'ha list faults'")
     add_fault_arguments(parser, until="Ctrl-C")
+
+
+class _ListFaults(argparse.Action):
+    """Prints and exits like ``--help``, so that FAULT and TARGET stay required."""
+
+    def __call__(self, parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
+        width = max(map(len, FAULT_KINDS))
+        print("\n".join(f"{name:{width}}  {kind.summary}" for name, kind in FAULT_KINDS.items()))
+        parser.exit()
 
 
 def add_fault_arguments(parser: argparse.ArgumentParser, *, until: str) -> None:
