@@ -2,41 +2,45 @@
 
 * A *success* is an operation that ended ok. A refusal, such as that of a cas over an old revision, does not count,
   because a server may refuse without the store. Serializable reads are ignored: any member answers them from memory.
-* A *window* without success lies between two consecutive successes. It begins only when a client is waiting: at the
-  earlier success, or at the first invocation after it. It ends with the next success, even if that comes after the
-  measured interval, provided that it was requested within it. Without requests there is no evidence, so no window.
-* A window is *unavailability* if it is longer than a threshold: ten times the median of all windows, but at least the
-  floor of the group and at most `CEILING_S`. The median is used because faults must not move the threshold that
-  detects them. The ceiling limits how much a service that is always slow can raise the threshold. With fewer than
-  twenty windows the median means little, so the threshold is the floor.
+* A *gap* lies between two consecutive successes. The last one ends with the measured interval, or with a later success
+  that was requested within it. No outage is longer than its gap.
+* A *wait* is a part of a gap in which a request was due or outstanding. It counts from when the request was due, also
+  if no client was free to send it. A request no longer counts once a later one has succeeded: a server that answers
+  others is not down. A wait continues from a failure to the next failure, unless no request is due for `PAUSE_S`.
+* The rest of a gap is unknown. Parts of over `PAUSE_S` are reported as *unobserved*.
+* A wait is an *outage* if it is longer than a threshold: ten times the median of all waits, but at least the floor of
+  the group and at most `CEILING_S`. The median is used because faults must not move the threshold that detects them.
+  The ceiling limits how much a service that is always slow can raise the threshold. With fewer than twenty waits the
+  median means little, so the threshold is the floor.
 * A rollout or a replacement lasts until its Pods are ready. That takes a fraction of a second on a healthy cluster, so
-  the threshold is always `CEILING_S`. The window shows how long no client got new Pods.
+  the threshold is always `CEILING_S`. The outage shows how long no client got new Pods.
 
-A window includes the latency of the success that ends it, so its length is how long a client waited.
+A wait includes the latency of the success that ends it. So outages are a lower bound of what clients suffered, and gaps
+are an upper bound. A limit that lies between the two was not tested.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections.abc import Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf
 from statistics import median
 
-import numpy as np
-
-from ha.check.summary import split_by_group
+from ha.check.summary import due_s, ended_s, is_failed, split_by_group
 from ha.history import Operation
 from ha.history.result import Unavailability, Window
 from ha.history.store import Range
 
 CEILING_S = 1.0
-"""Longer windows always are unavailability."""
+"""Longer waits always are outages."""
 FLOOR_S = 0.1
-"""Shorter windows never are. A healthy machine delays its clients for up to 75 ms."""
+"""Shorter waits never are. A healthy machine delays its clients for up to 75 ms."""
+PAUSE_S = 1.0
+"""The longest time without a due request that still counts as observed."""
 _FLOORS_S: Mapping[str, float] = {"rollout": CEILING_S, "replacement": CEILING_S}
 _MEDIANS = 10
-_MIN_WINDOWS = 20
+_MIN_WAITS = 20
 
 
 def unavailability(
@@ -46,12 +50,21 @@ def unavailability(
 
     With `medians` 0, the threshold is always the floor.
     """
-    found = {}
-    for group, members in split_by_group(operations).items():
-        requested = [o for o in members if o.invoked_s < end_s and _end_s(o) > start_s and not _is_serializable(o)]
-        if requested:
-            found[group] = _measure(requested, start_s, end_s, _FLOORS_S.get(group, FLOOR_S), medians)
-    return found
+    return {
+        group: _measure(requests, start_s, end_s, floor_s(group), medians)
+        for group, requests in requests_by_group(operations, start_s, end_s).items()
+    }
+
+
+def floor_s(group: str) -> float:
+    """Return how long a request of a group may take on a healthy cluster."""
+    return _FLOORS_S.get(group, FLOOR_S)
+
+
+def requests_by_group(operations: Iterable[Operation], start_s: float, end_s: float) -> dict[str, list[Operation]]:
+    """Return the operations that show availability in an interval, in the order in which they were due."""
+    within = (o for o in operations if o.invoked_s < end_s and ended_s(o) > start_s and not _is_serializable(o))
+    return {group: requests for group, requests in split_by_group(sorted(within, key=due_s)).items() if requests}
 
 
 def _is_serializable(operation: Operation) -> bool:
@@ -59,44 +72,75 @@ def _is_serializable(operation: Operation) -> bool:
     return isinstance(request, Range) and request.serializable
 
 
-def _measure(
-    requested: Sequence[Operation], start_s: float, end_s: float, floor_s: float, medians: int
-) -> Unavailability:
-    late_success_s = min((_end_s(o) for o in requested if o.outcome == "ok" and _end_s(o) > end_s), default=None)
-    windows = _windows(requested, start_s, end_s if late_success_s is None else late_success_s)
-    median_s = median(map(_length_s, windows)) if len(windows) >= _MIN_WINDOWS else 0.0
-    threshold_s = min(max(floor_s, medians * median_s), CEILING_S)
-    long = [window for window in windows if _length_s(window) > threshold_s]
-    lengths_s = [_length_s(window) for window in long]
+def _measure(requests: Sequence[Operation], start_s: float, end_s: float, floor: float, medians: int) -> Unavailability:
+    successes = sorted((o for o in requests if o.outcome == "ok"), key=ended_s)
+    in_time = sum(ended_s(o) <= end_s for o in successes)
+    successes = successes[: in_time + 1]
+    ends_s = [ended_s(o) for o in successes]
+    is_closed = len(successes) > in_time
+    gaps = [Window(*pair) for pair in pairwise([start_s, *ends_s] if is_closed else [start_s, *ends_s, end_s])]
+    waits = [list(_waits(gap, pending, floor)) for gap, pending in _pending(gaps, successes, requests)]
+    lengths_s = [wait.length_s for of_gap in waits for wait in of_gap]
+    median_s = median(lengths_s) if len(lengths_s) >= _MIN_WAITS else 0.0
+    threshold_s = min(max(floor, medians * median_s), CEILING_S)
+    outages = [wait for of_gap in waits for wait in of_gap if wait.length_s > threshold_s]
     return Unavailability(
-        longest_s=max(lengths_s, default=0.0),
-        total_s=sum(lengths_s),
-        windows=long,
-        open_ended=bool(long) and late_success_s is None and long[-1].end_s >= end_s,
+        longest_s=max((outage.length_s for outage in outages), default=0.0),
+        total_s=sum(outage.length_s for outage in outages),
+        windows=outages,
+        open_ended=not is_closed and bool(outages) and outages[-1].start_s >= gaps[-1].start_s,
         threshold_s=threshold_s,
+        longest_possible_s=max((gap.length_s for gap in gaps if gap.length_s > floor), default=0.0),
+        total_possible_s=sum(gap.length_s for gap in gaps if gap.length_s > threshold_s),
+        unobserved=[pause for gap, of_gap in zip(gaps, waits, strict=True) for pause in _pauses(gap, of_gap)],
     )
 
 
-def _length_s(window: Window) -> float:
-    return window.end_s - window.start_s
+def _pending(
+    gaps: Sequence[Window], successes: Sequence[Operation], requests: Sequence[Operation]
+) -> Iterator[tuple[Window, list[Operation]]]:
+    """Yield each gap with the requests that were due or outstanding in it, and that no later request had overtaken."""
+    by_invocation = sorted(requests, key=lambda o: o.invoked_s)
+    # By position: the earliest time at which a request from there on was due.
+    earliest_s = [inf] * (len(by_invocation) + 1)
+    for position in reversed(range(len(by_invocation))):
+        earliest_s[position] = min(due_s(by_invocation[position]), earliest_s[position + 1])
+    first = 0
+    for number, gap in enumerate(gaps):
+        if number:
+            first = bisect_left(by_invocation, successes[number - 1].invoked_s, first, key=lambda o: o.invoked_s)
+        pending = []
+        for position in range(first, len(by_invocation)):
+            if earliest_s[position] >= gap.end_s:
+                break
+            request = by_invocation[position]
+            if due_s(request) < gap.end_s and ended_s(request) > gap.start_s:
+                pending.append(request)
+                if due_s(request) <= gap.start_s and ended_s(request) >= gap.end_s:
+                    break  # it fills the gap, so a long queue costs nothing
+        yield gap, sorted(pending, key=due_s)
 
 
-def _windows(requested: Sequence[Operation], start_s: float, end_s: float) -> list[Window]:
-    """All windows without success in order, however short. The interval begins as if with a success."""
-    successes = sorted(_end_s(o) for o in requested if o.outcome == "ok" and start_s <= _end_s(o) <= end_s)
-    by_end = sorted(requested, key=_end_s)
-    ends = [_end_s(o) for o in by_end]
-    # By position in `by_end`: the earliest invocation of all operations from there on.
-    earliest_from = np.minimum.accumulate([o.invoked_s for o in reversed(by_end)])[::-1].tolist()
-    windows = []
-    for previous_s, next_s in pairwise([start_s, *successes, end_s]):
-        first_waiting = bisect_right(ends, previous_s)
-        if first_waiting < len(ends):
-            begin_s = max(previous_s, earliest_from[first_waiting])
-            if begin_s < next_s:
-                windows.append(Window(begin_s, next_s))
-    return windows
+def _waits(gap: Window, pending: Sequence[Operation], floor: float) -> Iterator[Window]:
+    """Yield the waits within a gap. `pending`: in the order in which they were due."""
+    start_s = end_s = -inf
+    is_failing = False
+    for request in pending:
+        from_s, to_s = max(due_s(request), gap.start_s), min(ended_s(request), gap.end_s)
+        is_bad = is_failed(request) or to_s - from_s > floor
+        allowed_pause_s = (PAUSE_S if is_bad else FLOOR_S) if is_failing else 0.0
+        if from_s > end_s + allowed_pause_s:
+            if end_s > start_s:
+                yield Window(start_s, end_s)
+            start_s, is_failing = from_s, False
+        end_s, is_failing = max(end_s, to_s), is_failing or is_bad
+    if is_failing and gap.end_s - end_s <= FLOOR_S:
+        end_s = gap.end_s
+    if end_s > start_s:
+        yield Window(start_s, end_s)
 
 
-def _end_s(operation: Operation) -> float:
-    return inf if operation.completed_s is None else operation.completed_s
+def _pauses(gap: Window, waits: Sequence[Window]) -> Iterator[Window]:
+    """Yield the long parts of a gap in which no request was due."""
+    starts_s, ends_s = [gap.start_s, *(wait.end_s for wait in waits)], [*(wait.start_s for wait in waits), gap.end_s]
+    return (pause for pause in map(Window, starts_s, ends_s) if pause.length_s > PAUSE_S)

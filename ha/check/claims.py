@@ -1,14 +1,19 @@
-"""Compares the expectations of an experiment with what was measured."""
+"""Compares the expectations of an experiment with what was measured.
+
+A measurement is a range that holds the true value. A limit is kept if the whole range keeps it, and broken if the whole
+range breaks it. Otherwise, and if nothing was measured, `held` is None and the run is inconclusive.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf
+from typing import NamedTuple
 
 import msgspec
 
-from ha.history.result import Claim, Recovery, Unavailability
-from ha.spec import Bound, Checker, Expect
+from ha.history.result import Claim, Degradation, Recovery, Unavailability, Window
+from ha.spec import Bound, Checker, DegradationBounds, Expect, OperationBounds, PercentBound
 
 TIMED: frozenset[Checker] = frozenset({"crash", "ready", "liveness", "availability", "recovery"})
 """Checkers whose claims depend on time limits.
@@ -18,31 +23,36 @@ store does not answer in time.
 """
 
 
+class _Measured(NamedTuple):
+    """The bounds of a true value, and the text for them. `at_s`: when it began."""
+
+    low: float
+    high: float
+    text: str
+    at_s: float | None = None
+
+
 def evaluate(
-    expect: Expect, unavailability: Mapping[str, Unavailability], recoveries: Sequence[Recovery]
+    expect: Expect,
+    unavailability: Mapping[str, Unavailability],
+    recoveries: Sequence[Recovery],
+    degradation: Mapping[str, Degradation] | None = None,
 ) -> list[Claim]:
     """Return one claim for each limit, in the order of the file.
 
-    `held` is None if nothing was measured: no client sent such an operation, or the phase applies to no fault. A phase
-    that never ended took infinitely long. With several faults, every recovery must keep the limit. The claim shows the
-    one that broke it, or else the longest.
+    With several faults, every recovery must keep the limit. The claim shows one that broke it, or else one that was not
+    observed, or else the longest.
     """
-    claims = []
-    for group, bounds in expect.unavailability.items():
-        found = unavailability.get(group)
-        none = f"none over {found.threshold_s:g} s" if found and found.threshold_s and not found.windows else ""
-        for bound, what, taken_s in (
-            (bounds.longest, f"longest {group} outage", found.longest_s if found else None),
-            (bounds.total, f"all {group} outages together", found.total_s if found else None),
-        ):
-            if bound is not None:
-                claim = _compare("availability", what, bound, taken_s, none)
-                claims.append(_open_ended(claim, bound) if found and found.open_ended else claim)
+    claims: list[Claim] = []
+    for group, outage_bounds in expect.unavailability.items():
+        claims += _outage_claims(group, outage_bounds, unavailability.get(group))
+    for group, bounds in expect.degradation.items():
+        claims += _degradation_claims(group, bounds, (degradation or {}).get(group), unavailability.get(group))
     for phase, bound in expect.recovery.items():
-        each_s = [inf if phase in one.not_reached else one.phases_s[phase] for one in recoveries]
+        measured = sorted(filter(None, (_phase(phase, one) for one in recoveries)), reverse=True)
         what = f"recovery, {phase.replace('_', ' ')}"
-        compared = [_compare("recovery", what, bound, taken_s) for taken_s in _longest_first(each_s)]
-        claims.append(next((claim for claim in compared if claim.held is False), compared[0]))
+        compared = [_compare("recovery", what, bound, one) for one in measured or (None,)]
+        claims.append(min(compared, key=lambda claim: (False, None, True).index(claim.held)))
     return claims
 
 
@@ -54,29 +64,82 @@ def ignore_time_limits(claims: Sequence[Claim]) -> list[Claim]:
     ]
 
 
-def _open_ended(claim: Claim, bound: Bound) -> Claim:
-    """Return the claim for an outage that was not over when the load ended. Its full length is unknown."""
-    unknown = claim.held is True and bound.at_most_s is not None
-    measured = f"{claim.measured} or more: the load ended before it did"
-    return msgspec.structs.replace(claim, measured=measured, held=None if unknown else claim.held)
+def _outage_claims(group: str, bounds: OperationBounds, found: Unavailability | None) -> Iterator[Claim]:
+    longest = total = None
+    if found is not None:
+        none = f"none over {found.threshold_s:g} s" if found.threshold_s and not found.windows else ""
+        longest = _duration(found.longest_s, found.longest_possible_s, found.windows, none, is_open=found.open_ended)
+        total = _duration(found.total_s, found.total_possible_s, found.windows, none, is_open=found.open_ended)
+    if bounds.longest is not None:
+        yield _compare("availability", f"longest {group} outage", bounds.longest, longest)
+    if bounds.total is not None:
+        yield _compare("availability", f"all {group} outages together", bounds.total, total)
 
 
-def _longest_first(each_s: Sequence[float | None]) -> list[float | None]:
-    measured = sorted((taken_s for taken_s in each_s if taken_s is not None), reverse=True)
-    return [*measured] or [None]
+def _degradation_claims(
+    group: str, bounds: DegradationBounds, found: Degradation | None, outages: Unavailability | None
+) -> Iterator[Claim]:
+    longest = total = percent = None
+    if found is not None and outages is not None:
+        lengths_s = [episode.length_s for episode in found.episodes]
+        longest_s, total_s = max(lengths_s, default=0.0), sum(lengths_s)
+        unobserved_s = sum(window.length_s for window in outages.unobserved)
+        none, gap_s = "" if lengths_s else "none", outages.longest_possible_s or 0.0
+        longest = _duration(longest_s, gap_s, found.episodes, none, is_open=found.open_ended)
+        total = _duration(total_s, max(total_s + unobserved_s, gap_s), found.episodes, none, is_open=found.open_ended)
+        share = 100 * found.overall_share
+        percent = _Measured(share, share, f"{share:.1f} %", longest.at_s)
+        if outages.open_ended:  # requests that were due and never sent are not counted
+            percent = percent._replace(high=100, text=f"{percent.text} or more: the load ended during an outage")
+    if bounds.longest is not None:
+        yield _compare("availability", f"longest {group} degradation", bounds.longest, longest)
+    if bounds.total is not None:
+        yield _compare("availability", f"all {group} degradations together", bounds.total, total)
+    if bounds.percent is not None:
+        yield _compare("availability", f"share of failed or slow {group} requests", bounds.percent, percent)
 
 
-def _compare(checker: Checker, what: str, bound: Bound, taken_s: float | None, none: str = "") -> Claim:
-    """`none`: the text for a measurement without any outage."""
-    limits = []
-    if bound.at_least_s is not None:
-        limits.append(f"at least {bound.at_least_s:g} s")
-    if bound.at_most_s is not None:
-        limits.append(f"at most {bound.at_most_s:g} s")
+def _duration(
+    seen_s: float, possible_s: float | None, windows: Sequence[Window], none: str, *, is_open: bool
+) -> _Measured:
+    """`none`: the text if nothing was seen. `is_open`: the last window was not over when the load ended."""
+    at_s = max(windows, key=lambda window: window.length_s).start_s if windows else None
+    text = none or f"{seen_s:.3f} s"
+    if is_open:
+        return _Measured(seen_s, inf, f"{text} or more: the load ended before it did", at_s)
+    return _Measured(seen_s, max(seen_s, possible_s or 0.0), text, at_s)
+
+
+def _phase(phase: str, recovery: Recovery) -> _Measured | None:
+    """Return None if the phase does not apply."""
+    watched_s, taken_s = recovery.watched_s.get(phase), recovery.phases_s[phase]
+    if taken_s is not None:
+        return _Measured(taken_s if watched_s is None else watched_s, taken_s, f"{taken_s:.3f} s")
+    if phase in recovery.not_observed:
+        seen = f"did not happen in {watched_s:.3f} s, then " if watched_s else ""
+        return _Measured(watched_s or 0.0, inf, seen + recovery.not_observed[phase])
+    if phase not in recovery.not_reached:
+        return None
+    if watched_s is None:
+        return _Measured(inf, inf, "did not happen")
+    return _Measured(watched_s, inf, f"did not happen in {watched_s:.3f} s")
+
+
+def _compare(checker: Checker, what: str, bound: Bound | PercentBound, measured: _Measured | None) -> Claim:
+    if isinstance(bound, Bound):
+        at_least, at_most, unit = bound.at_least_s, bound.at_most_s, "s"
+    else:
+        at_least, at_most, unit = bound.at_least, bound.at_most, "%"
+    limits = [f"{name} {n:g} {unit}" for name, n in (("at least", at_least), ("at most", at_most)) if n is not None]
     expectation = f"{what}: {' and '.join(limits) or 'no limit'}"
-    if taken_s is None:
+    if measured is None:
         return Claim(checker=checker, expectation=expectation, measured="not measured", held=None)
-    low = 0.0 if bound.at_least_s is None else bound.at_least_s
-    high = inf if bound.at_most_s is None else bound.at_most_s
-    measured = none or ("did not happen" if taken_s == inf else f"{taken_s:.3f} s")
-    return Claim(checker=checker, expectation=expectation, measured=measured, held=low <= taken_s <= high)
+    low, high = at_least or 0.0, inf if at_most is None else at_most
+    if measured.low > high or measured.high < low:
+        return Claim(checker=checker, expectation=expectation, measured=measured.text, held=False, at_s=measured.at_s)
+    if low <= measured.low and measured.high <= high:
+        return Claim(checker=checker, expectation=expectation, measured=measured.text, held=True)
+    text = measured.text
+    if measured.high < inf and unit == "s":
+        text = f"between {measured.low:.3f} s and {measured.high:.3f} s, because too few requests were due"
+    return Claim(checker=checker, expectation=expectation, measured=text, held=None)

@@ -9,17 +9,21 @@
 | node_not_ready | Nodes that were Ready | the last of them not Ready |
 | pods_running_elsewhere | nodes with ready Pods of a controller | as many more ready Pods of it elsewhere |
 
-A phase without a figure is None. If it applies but did not end before the same nodes were hit again, or before the run
-ended, `not_reached` names it as well. Events carry the time of observation, so a figure may be one poll too high, but
-never too low.
+A phase without a figure is None. If it applies, it is also named in one of two places:
+
+* `not_reached`: it did not end while the run observed it.
+* `not_observed`: the next fault hit the same component first, or the observer was blind.
+
+`watched_s` states for how long such a phase certainly had not ended. Events carry the time of observation, so a figure
+may be one poll too high, but never too low.
 
 A fault hits a component if it names its process, or no process at all (the whole node). A fault that cuts links hits
 the components that are cut off from what they need (`ha.check.reachability`), whatever its target is.
 
 A fault counts from the beginning of its injection, but takes effect up to a second later. Writes that succeed in
-between prove nothing. So *first_write* looks for unavailability (`ha.check.availability`) that overlaps this second,
-and takes the first success after it. Without such an outage it takes the first successful write invoked after the
-injection.
+between prove nothing. So *first_write* looks for an outage (`ha.check.availability`) that begins within this second and
+before the next fault, and takes the first success after it. Without such an outage it takes the first successful write
+invoked after the injection. If no write was due for a while before that success, `watched_s` has the last failure.
 """
 
 from __future__ import annotations
@@ -28,12 +32,13 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import pairwise
 from math import inf
 
-from ha.check.availability import unavailability
+from ha.check.availability import FLOOR_S, unavailability
 from ha.check.pods import is_replaceable
 from ha.check.reachability import cut_off
-from ha.check.summary import group_of
+from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.history import (
     BackendChange,
     Event,
@@ -41,6 +46,7 @@ from ha.history import (
     LeaseChange,
     MemberSample,
     NodeCondition,
+    ObserverChange,
     Operation,
     PodChange,
 )
@@ -49,12 +55,14 @@ from ha.spec import PHASES
 
 _EFFECT_S = 1.0
 """How long a fault may take until it is in effect."""
+_BLIND_S = 0.3
+"""A single poll that times out leaves the observer blind for less than this."""
 
 _WRITES_ONLY = ("first_write",)
 _STORE_ONLY = ("raft_election", *_WRITES_ONLY)
 _PHASES_OF: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(
-        ("kill", "pause", "restart", "wipe-disk", "partition", "ring-partition", "bridge-partition"), PHASES
+        ("kill", "stop", "pause", "restart", "wipe-disk", "partition", "ring-partition", "bridge-partition"), PHASES
     ),
     **dict.fromkeys(("disk-full", "disk-error", "torn-write"), _STORE_ONLY),
 }
@@ -67,11 +75,7 @@ def recoveries(events: Sequence[Event], operations: Sequence[Operation], nodes: 
     injected = [event for event in ordered if isinstance(event, FaultEvent) and event.action == "inject"]
     writes = [o for o in operations if group_of(o) == "write"]
     outages = _outages(writes)
-    return [
-        _recover(_Injection(fault, _next_hit_s(fault, injected), ordered, nodes, writes, outages))
-        for fault in injected
-        if fault.nodes
-    ]
+    return [_recover(_Injection(fault, injected, ordered, nodes, writes, outages)) for fault in injected if fault.nodes]
 
 
 def worst(measured: Sequence[Recovery]) -> dict[str, float | None]:
@@ -79,17 +83,18 @@ def worst(measured: Sequence[Recovery]) -> dict[str, float | None]:
     longest: dict[str, float | None] = {}
     for phase in PHASES:
         taken_s = [recovery.phases_s.get(phase) for recovery in measured]
-        endless = any(phase in recovery.not_reached for recovery in measured)
+        endless = any(phase in (*recovery.not_reached, *recovery.not_observed) for recovery in measured)
         longest[phase] = None if endless else max((s for s in taken_s if s is not None), default=None)
     return longest
 
 
 @dataclass(frozen=True, slots=True)
 class _Injection:
-    """One injection, and everything that was observed in the run. Events from `until_s` on belong to a later one."""
+    """One injection, and everything that was observed in the run."""
 
     fault: FaultEvent
-    until_s: float
+    injections: Sequence[FaultEvent]
+    """All injections of the run, in order."""
     events: Sequence[Event]
     """Of the whole run, in order."""
     nodes: Sequence[NodeRecord]
@@ -99,43 +104,93 @@ class _Injection:
 
     def hits(self, component: str) -> list[str]:
         """The nodes on which the fault hits a component."""
-        if self.fault.links:
-            return cut_off(component, self.nodes, set(self.fault.links))
-        if not self.fault.processes:
-            return self.fault.nodes
-        hit = {process.rpartition("/")[0] for process in self.fault.processes if process.endswith(f"/{component}")}
-        return [node for node in self.fault.nodes if node in hit]
+        return _hits(self.fault, component, self.nodes)
 
     def before(self) -> Iterator[Event]:
         return (event for event in self.events if event.at_s <= self.fault.at_s)
 
     def after(self) -> Iterator[Event]:
-        return (event for event in self.events if self.fault.at_s < event.at_s < self.until_s)
+        return (event for event in self.events if event.at_s > self.fault.at_s)
+
+    def later(self) -> Iterator[FaultEvent]:
+        """Yield the injections that follow this one."""
+        return (one for one in self.injections if one.attested and one.at_s > self.fault.at_s + self.fault.took_s)
 
 
 class _NotReachedError(Exception):
-    """The phase applies, but did not end in time."""
+    """The phase applies, but did not end."""
 
 
-def _next_hit_s(fault: FaultEvent, injected: Sequence[FaultEvent]) -> float:
-    """Return the time of the next fault on any of these nodes that has the same kind or forces a failover."""
-    kinds = {fault.fault, *_PHASES_OF}
-    later = (one for one in injected if one.attested and one.fault in kinds and one.at_s > fault.at_s)
-    return min((one.at_s for one in later if set(one.nodes) & set(fault.nodes)), default=inf)
+def _hits(fault: FaultEvent, component: str, nodes: Sequence[NodeRecord]) -> list[str]:
+    if fault.links:
+        return cut_off(component, nodes, set(fault.links))
+    if not fault.processes:
+        return fault.nodes
+    return [node for node in fault.nodes if f"{node}/{component}" in fault.processes]
 
 
 def _recover(injection: _Injection) -> Recovery:
     fault = injection.fault
-    phases_s: dict[str, float | None] = dict.fromkeys(PHASES)
-    not_reached = []
+    found = Recovery(fault=fault.index, target=fault.target, phases_s=dict.fromkeys(PHASES))
     for phase in _PHASES_OF.get(fault.fault, _WRITES_ONLY):
         try:
             end_s = _PHASE_ENDS[phase](injection)
         except _NotReachedError:
-            not_reached.append(phase)
+            end_s = inf
+        if end_s is None:
+            continue
+        watched_s, obstacle = _watched_until(injection, phase, end_s)
+        if obstacle is not None:
+            found.not_observed[phase] = obstacle
+        elif end_s == inf:
+            found.not_reached.append(phase)
         else:
-            phases_s[phase] = None if end_s is None else end_s - fault.at_s
-    return Recovery(fault=fault.index, target=fault.target, phases_s=phases_s, not_reached=not_reached)
+            found.phases_s[phase] = end_s - fault.at_s
+        if watched_s < end_s:
+            found.watched_s[phase] = max(0.0, watched_s - fault.at_s)
+    return found
+
+
+def _watched_until(injection: _Injection, phase: str, end_s: float) -> tuple[float, str | None]:
+    """Return until when a phase certainly had not ended, and why its end at `end_s` cannot be trusted."""
+    if phase == "first_write":
+        return _writes_failed_until_s(injection, end_s), None
+    component = _COMPONENTS[phase]
+    hit = set(injection.hits(component))
+    obstacles = [
+        (one.at_s, "interrupted by the next fault")
+        for one in injection.later()
+        if phase in _PHASES_OF.get(one.fault, ()) and hit & set(_hits(one, component, injection.nodes))
+    ]
+    if phase == "load_balancer_detection":
+        obstacles += [
+            (blind.start_s, "the load balancer did not answer")
+            for blind in _blind(injection, "load-balancer")
+            if blind.end_s - max(blind.start_s, injection.fault.at_s) > _BLIND_S
+        ]
+    elif component != "etcd" and end_s == inf:
+        # Leases, Nodes and Pods change only through an API server, so the observer catches up when one is ready again.
+        obstacles += [(one.start_s, "no API server was ready") for one in _blind(injection, "api") if one.end_s == inf]
+    first = min(obstacles, default=None)
+    if first is not None and first[0] < end_s:
+        return first
+    return min(end_s, injection.events[-1].at_s), None
+
+
+def _blind(injection: _Injection, subject: str) -> Iterator[Window]:
+    changes = [one for one in injection.events if isinstance(one, ObserverChange) and one.subject == subject]
+    for change, following in pairwise([*changes, None]):
+        if change is not None and change.blind:
+            yield Window(change.at_s, inf if following is None else following.at_s)
+
+
+def _writes_failed_until_s(injection: _Injection, success_s: float) -> float:
+    """Return until when writes were seen to fail, or `success_s` if requests followed closely up to that success."""
+    injected_s = injection.fault.at_s
+    failed = (ended_s(one) for one in injection.writes if is_failed(one))
+    failed_s = max((at_s for at_s in failed if injected_s < at_s < success_s), default=injected_s)
+    success = next((one for one in injection.writes if one.outcome == "ok" and ended_s(one) == success_s), None)
+    return success_s if success is not None and due_s(success) - failed_s <= FLOOR_S else failed_s
 
 
 # ---- phases: each returns when it ended, or None if it does not apply
@@ -207,7 +262,8 @@ def _first_write(injection: _Injection) -> float | None:
     if not injection.writes:
         return None
     injected_s = injection.fault.at_s
-    outages = [o for o in injection.outages if o.start_s <= injected_s + _EFFECT_S and o.end_s > injected_s]
+    effect_s = min([injected_s + _EFFECT_S, *(one.at_s for one in injection.later())])
+    outages = [o for o in injection.outages if o.start_s <= effect_s and o.end_s > injected_s]
     outage_end_s = max((outage.end_s for outage in outages), default=None)
     successes_s = [
         write.completed_s
@@ -215,7 +271,6 @@ def _first_write(injection: _Injection) -> float | None:
         if write.outcome == "ok"
         and write.completed_s is not None
         and (write.invoked_s >= injected_s if outage_end_s is None else write.completed_s >= outage_end_s)
-        and write.completed_s < injection.until_s
     ]
     if not successes_s:
         raise _NotReachedError
@@ -264,6 +319,15 @@ def _elsewhere(pods: dict[str, PodChange], nodes: set[str]) -> Counter[str]:
     return Counter(pod.owner for pod in pods.values() if pod.node not in nodes)
 
 
+_COMPONENTS = {
+    "load_balancer_detection": "kube-apiserver",
+    "raft_election": "etcd",
+    "controller_manager_takeover": "kube-controller-manager",
+    "scheduler_takeover": "kube-scheduler",
+    "node_not_ready": "kubelet",
+    "pods_running_elsewhere": "kubelet",
+}
+"""By phase: the component whose loss it repairs."""
 _PHASE_ENDS: dict[str, Callable[[_Injection], float | None]] = {
     "load_balancer_detection": _load_balancer_detection,
     "raft_election": _raft_election,

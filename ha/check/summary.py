@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from math import inf
 from typing import get_args
 
 from ha.history import Operation
@@ -16,6 +17,27 @@ GROUPS: tuple[OperationGroup, ...] = get_args(OperationGroup)
 def group_of(operation: Operation) -> str:
     """The group with the name of the type, if there is one. Every other type is a write."""
     return operation.type if operation.type in GROUPS else "write"
+
+
+def due_s(operation: Operation) -> float:
+    """Return when a request was due. It was sent later if no client was free."""
+    return operation.invoked_s if operation.due_s is None else operation.due_s
+
+
+def ended_s(operation: Operation) -> float:
+    """Return when an operation ended. Without a response it never did."""
+    return inf if operation.completed_s is None else operation.completed_s
+
+
+def is_failed(operation: Operation) -> bool:
+    """Report whether a request was not served. A conflict, a missing object or an expired lease is a response."""
+    if operation.outcome != "fail":
+        return operation.outcome == "info"
+    if operation.store is not None:
+        return operation.store.refusal in (None, "other")
+    if operation.error is None:
+        return operation.type != "cas"
+    return operation.type == "service" or not operation.error.startswith(("404", "409", "422"))
 
 
 def split_by_group(operations: Iterable[Operation]) -> dict[str, list[Operation]]:

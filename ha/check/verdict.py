@@ -128,14 +128,15 @@ def _doubts(
     faults: Sequence[FaultRecord],
 ) -> Iterator[str]:
     """Yield other reasons why the run did not test the claim, the most helpful first."""
+    yield from load_problems
     for claim in claims:
         if claim.held is None:
-            yield f"Could not be measured: {claim.expectation}."
+            detail = "" if claim.measured == "not measured" else f" ({claim.measured})"
+            yield f"Could not be measured: {claim.expectation}{detail}."
     first_fault_s = min((fault.injected_s for fault in faults), default=inf)
     idle = _group_without_success(load, first_fault_s)
     if idle is not None:
         yield f"Too few operations: no {idle} succeeded under load before the first fault."
-    yield from load_problems
     if unverified:
         yield f"No final read covers {_count(len(unverified), 'key')} of acknowledged writes, {unverified[0]} first."
 

@@ -1,9 +1,10 @@
 """Watches a cluster from outside and records every change as an event, as a monitoring system would.
 
 Every `poll_s`, the observer queries the status of the etcd members, /readyz of the API servers and the statistics of
-the load balancer. It watches Leases, Nodes and Pods through the control-plane endpoint. Recovery times are measured
-by these events. An event has the time of its observation, which is never early and at most one poll or one
-reconnection late. It watches PodDisruptionBudgets only after the first eviction.
+the load balancer. It watches Leases, Nodes and Pods at every API server, so no single failure hides a change. Recovery
+times are measured by these events. An event has the time of its observation, which is never early and at most one poll
+or one reconnection late. While the observer cannot see something, it records that it is blind. It watches
+PodDisruptionBudgets only after the first eviction, through the control-plane endpoint.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ import trio
 
 from ha.balancer import Statistics, Transition
 from ha.balancer.haproxy import STATISTICS, BackendState, parse_statistics
+from ha.cluster.merged_watch import MergedWatch
 from ha.cluster.plan import Plan
 from ha.cluster.view import (
     LEADER_ELECTIONS,
@@ -34,6 +36,7 @@ from ha.history import (
     MemberDigests,
     MemberSample,
     NodeCondition,
+    ObserverChange,
     PodChange,
     ReadyChange,
     StaleConnections,
@@ -93,6 +96,8 @@ class Observer:
         self._poll_s = poll_s
         self._nodes_by_member_id: dict[str, str] = {}
         self._evicted = trio.Event()
+        self._ready: dict[str, bool] = {}
+        self._blind: dict[str, bool] = {}
 
     async def run(self) -> None:
         """Observe until cancelled."""
@@ -100,21 +105,28 @@ class Observer:
             for node, address in self._plan.members.items():
                 nursery.start_soon(self._poll_member, node, address)
                 nursery.start_soon(self._poll_digests, node, address)
-            for node, address in self._plan.api_servers.items():
-                nursery.start_soon(self._poll_api_server, node, address)
             if self._plan.balancer_stats is not None:
                 nursery.start_soon(self._poll_balancer, self._plan.balancer_stats)
+            leases, nodes, pods = map(MergedWatch, (self._lease_changed, self._node_changed, self._pod_changed))
+            for node, address in self._plan.api_servers.items():
+                client = self._client(address)
+                informers = [
+                    Informer(client, LEASE, namespace="kube-system", on_change=leases.update, host=self._host),
+                    Informer(client, NODE, on_change=nodes.update, host=self._host),
+                    Informer(client, POD, on_change=pods.update, host=self._host),
+                ]
+                nursery.start_soon(self._observe_api_server, node, address, client, informers)
             if self._plan.endpoint is not None:
-                client = KubeClient(self._host.net, self._plan.endpoint, user_agent="ha-observer", timeout_s=1.0)
-                pods = Informer(client, POD, on_change=self._pod_changed, host=self._host)
-                for informer in (
-                    Informer(client, LEASE, namespace="kube-system", on_change=self._lease_changed, host=self._host),
-                    Informer(client, NODE, on_change=self._node_changed, host=self._host),
-                    pods,
-                ):
-                    nursery.start_soon(informer.run)
                 await self._evicted.wait()
-                await self._watch_budgets(client, pods)
+                await self._watch_budgets(self._client(self._plan.endpoint), pods)
+
+    def _client(self, address: Address) -> KubeClient:
+        return KubeClient(self._host.net, address, user_agent="ha-observer", timeout_s=1.0)
+
+    def _set_blind(self, subject: Literal["api", "load-balancer"], *, blind: bool) -> None:
+        if self._blind.get(subject) != blind:
+            self._blind[subject] = blind
+            self._emit(ObserverChange(at_s=self._now_s(), subject=subject, blind=blind))
 
     async def pause(self) -> None:
         """Wait until the next poll of a component."""
@@ -164,15 +176,30 @@ class Observer:
             reported |= new
             await trio.sleep(_DIGESTS_POLL_S)
 
-    async def _poll_api_server(self, node: str, address: Address) -> None:
+    async def _observe_api_server(
+        self, node: str, address: Address, api: KubeClient, informers: Sequence[Informer]
+    ) -> None:
+        """Poll /readyz. Watch again whenever the server becomes ready: old watches may be silent, or backing off."""
         client = Client(self._host.net, address)
-        last: bool | None = None
+        await self._wait_readiness(node, client, ready=True)
         while True:
-            ready = await is_api_server_ready(client, timeout_s=_TIMEOUT_S)
-            if ready != last:
-                last = ready
-                self._emit(ReadyChange(at_s=self._now_s(), node=node, ready=ready))
-            await self.pause()
+            async with trio.open_nursery() as nursery:
+                for informer in informers:
+                    nursery.start_soon(informer.run)
+                await self._wait_readiness(node, client, ready=False)
+                await self._wait_readiness(node, client, ready=True)
+                nursery.cancel_scope.cancel()
+            await api.reset()
+
+    async def _wait_readiness(self, node: str, client: Client, *, ready: bool) -> None:
+        while self._ready.get(node) != ready:
+            if node in self._ready:
+                await self.pause()
+            is_ready = await is_api_server_ready(client, timeout_s=_TIMEOUT_S)
+            if is_ready != self._ready.get(node):
+                self._ready[node] = is_ready
+                self._emit(ReadyChange(at_s=self._now_s(), node=node, ready=is_ready))
+                self._set_blind("api", blind=not any(self._ready.values()))
 
     async def _poll_balancer(self, address: Address) -> None:
         client = Client(self._host.net, address)
@@ -180,9 +207,11 @@ class Observer:
         tracker = BackendTracker()
         polls: Counter[tuple[str, float]] = Counter()  # with open connections, by backend and time of its ejection
         while True:
+            body = await _get(client, STATISTICS if is_haproxy else "/stats")
+            self._set_blind("load-balancer", blind=not body)
             if is_haproxy:  # it records no transitions
-                changes = tracker.update(parse_statistics((await _get(client, STATISTICS)).decode()))
-            elif body := await _get(client, "/stats"):
+                changes = tracker.update(parse_statistics(body.decode()))
+            elif body:
                 statistics = msgspec.json.decode(body, type=Statistics)
                 backends = {name: BackendState(b.state == "up", b.reason) for name, b in statistics.backends.items()}
                 changes = tracker.update(backends, statistics.transitions)
@@ -233,7 +262,7 @@ class Observer:
         if event.evicted:
             self._evicted.set()
 
-    async def _watch_budgets(self, client: KubeClient, pods: Informer) -> None:
+    async def _watch_budgets(self, client: KubeClient, pods: MergedWatch) -> None:
         def changed(_old: Object | None, budget: Object | None) -> None:
             if budget is None or not budget.get("status", {}).get("observedGeneration"):
                 return

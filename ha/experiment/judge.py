@@ -10,6 +10,7 @@ import msgspec
 from ha.check import (
     availability,
     claims,
+    degradation,
     durability,
     linearizability,
     recovery,
@@ -52,9 +53,11 @@ def judge(
     topology, experiment = scenario.topology, scenario.experiment
     load = [o for o in recording.operations if observed.load_start_s <= o.invoked_s <= observed.load_end_s]
     outages = availability.unavailability(load, observed.load_start_s, observed.load_end_s)
+    slow_s = {str(group): one.slow_s for group, one in experiment.expect.degradation.items() if one.slow_s is not None}
+    degraded = degradation.degradation(load, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
     faults, nodes = fault_records(recording.events), observed.plan.records()
     recoveries = recovery.recoveries(recording.events, load, nodes)
-    limits = claims.evaluate(experiment.expect, outages, recoveries)
+    limits = claims.evaluate(experiment.expect, outages, recoveries, degraded)
     decision, claimed, checks = _check(scenario, observed, recording, load, faults, limits, is_real=world == "real")
     conviction = _conviction(scenario)
     result = Result(
@@ -71,6 +74,7 @@ def judge(
         operations=summary.counts(load),
         watches=summary.watch_counts(recording.watches),
         unavailability=outages,
+        degradation=degraded,
         recovery=recovery.worst(recoveries),
         recoveries=recoveries,
         faults=faults,
@@ -257,6 +261,7 @@ def _fault_record(inject: FaultEvent, undone: Sequence[FaultEvent]) -> FaultReco
         target=inject.target,
         nodes=inject.nodes,
         processes=inject.processes,
+        links=inject.links,
         injected_s=inject.at_s,
         took_s=inject.took_s,
         undone_s=undone[-1].at_s if undone else None,

@@ -27,6 +27,7 @@ __all__ = [
     "MemberHash",
     "MemberSample",
     "NodeCondition",
+    "ObserverChange",
     "Operation",
     "OperationType",
     "Outcome",
@@ -83,6 +84,8 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     expected: Revision | None = None
     """The revision that a cas requires."""
     invoked_s: float
+    due_s: float | None = None
+    """When the request should have been sent, if it had to wait for earlier ones. None: it was sent on time."""
     completed_s: float | None = None
     """None: no response, so the outcome is info."""
     outcome: Outcome
@@ -205,6 +208,14 @@ class ReadyChange(_Event, frozen=True, tag="readyz"):
     ready: bool
 
 
+class ObserverChange(_Event, frozen=True, tag="observer"):
+    """The observer lost or regained sight of something. Changes in the meantime are recorded late, or not at all."""
+
+    subject: Literal["api", "load-balancer"]
+    """api: Leases, Nodes and Pods, while no API server is ready. load-balancer: its backends."""
+    blind: bool
+
+
 class ComponentExit(_Event, frozen=True, tag="exit"):
     node: str
     process: str
@@ -303,6 +314,7 @@ Event: TypeAlias = (
     | PodChange
     | BudgetChange
     | ReadyChange
+    | ObserverChange
     | ComponentExit
     | MemberDigests
     | MemberHash

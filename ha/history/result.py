@@ -65,6 +65,13 @@ class Window(msgspec.Struct, frozen=True):
     start_s: float
     end_s: float
 
+    @property
+    def length_s(self) -> float:
+        return self.end_s - self.start_s
+
+    def overlaps(self, other: Window) -> bool:
+        return self.start_s <= other.end_s and other.start_s <= self.end_s
+
 
 class Unavailability(msgspec.Struct, frozen=True, kw_only=True):
     """When one group of operations had no success. Defined in `ha.check.availability`."""
@@ -76,6 +83,44 @@ class Unavailability(msgspec.Struct, frozen=True, kw_only=True):
     """The last window ended only with the load, so it may have been longer."""
     threshold_s: float | None = None
     """Only windows above this length count."""
+    longest_possible_s: float | None = None
+    """The longest time between two successes. No outage was longer, even while no request was due."""
+    total_possible_s: float | None = None
+    """The same bound for `total_s`."""
+    unobserved: list[Window] = []
+    """Times in which no request was due. They are neither outages nor healthy."""
+
+
+class DegradedWindow(Window, frozen=True):
+    """An interval with requests that failed or were slow. It counts the requests that were due in it."""
+
+    requests: int
+    failed: int
+    slow: int
+
+    @property
+    def share(self) -> float:
+        """The share of requests that failed or were slow."""
+        return (self.failed + self.slow) / self.requests
+
+
+class Degradation(msgspec.Struct, frozen=True, kw_only=True):
+    """When some requests of one group failed or were slow. Defined in `ha.check.degradation`."""
+
+    longest_s: float
+    total_s: float
+    share: float
+    """Of the longest window."""
+    windows: list[DegradedWindow] = []
+    """The degradations. Times that a single outage explains are not among them."""
+    episodes: list[DegradedWindow] = []
+    """All times with failed or slow requests, including outages. Limits apply to these."""
+    overall_share: float = 0.0
+    """The share of all requests of the load that failed or were slow."""
+    open_ended: bool = False
+    """The last episode ended only with the load, so it may have been longer."""
+    slow_s: float
+    """A request is slow if its response came this long after it was due."""
 
 
 class Recovery(msgspec.Struct, frozen=True, kw_only=True):
@@ -87,7 +132,11 @@ class Recovery(msgspec.Struct, frozen=True, kw_only=True):
     phases_s: dict[str, float | None]
     """For each of `PHASES`: the time from the injection to its end. None: it does not apply, or did not end."""
     not_reached: list[str] = []
-    """The phases that apply, but did not end."""
+    """The phases that apply, but did not end while they were observed."""
+    not_observed: dict[str, str] = {}
+    """The phases that apply, but whose end could not be observed, each with the reason."""
+    watched_s: dict[str, float] = {}
+    """For phases whose end is not known exactly: for how long after the injection they certainly had not ended."""
 
 
 class ShownOperation(msgspec.Struct, frozen=True, kw_only=True):
@@ -125,6 +174,8 @@ class FaultRecord(msgspec.Struct, frozen=True, kw_only=True):
     target: str
     nodes: list[str]
     processes: list[str] = []
+    links: list[tuple[str, str]] = []
+    """The links that were cut, each from a node to another."""
     injected_s: float
     took_s: float = 0.0
     """How long the injection took. For a restart: the whole restart."""
@@ -186,6 +237,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     watches: dict[str, WatchCounts] = {}
     """By server."""
     unavailability: dict[str, Unavailability]
+    degradation: dict[str, Degradation] = {}
     recovery: dict[str, float | None]
     """For each of `PHASES`: the longest time over all faults. None also if it did not end after one of them."""
     recoveries: list[Recovery]

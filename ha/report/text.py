@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from math import inf
 from typing import NamedTuple, TypeGuard
 
 from ha.history import FaultEvent
 from ha.history.result import (
     ArrivalCounts,
+    DegradedWindow,
     FaultRecord,
     Machine,
     OperationCounts,
+    Recovery,
     Result,
     Unavailability,
     Verdict,
@@ -147,6 +150,20 @@ def outage(found: Unavailability | None) -> tuple[str, str]:
     return seconds(found.longest_s), seconds(found.total_s)
 
 
+def degradation(group: str, window: DegradedWindow, *, is_open: bool = False) -> str:
+    """``33 % of writes failed for 40.0 s``. `is_open`: it was not over when the load ended."""
+    how = "failed or were slow" if window.failed and window.slow else "failed" if window.failed else "were slow"
+    length = f"at least {seconds(window.length_s)}" if is_open else seconds(window.length_s)
+    return f"{percent(window.share)} of {GROUPS[group]} {how} for {length}"
+
+
+def percent(share: float) -> str:
+    """``0.334`` → ``33 %``, ``0.025`` → ``2.5 %``. It rounds neither to 0 nor to 100."""
+    if 0 < share < 0.0995:
+        return f"{max(share * 100, 0.1):.1f} %"
+    return f"{share * 100 if share == 1 else min(share * 100, 99):.0f} %"
+
+
 def operations(result: Result) -> list[tuple[str, OperationCounts]]:
     """Each group with its counts, in the order of reports."""
     return [(group, result.operations[group]) for group in GROUPS if group in result.operations]
@@ -171,6 +188,36 @@ def watch_counts(found: WatchCounts) -> list[str]:
     """The figures of `WATCH_COLUMNS`."""
     figures = (found.watchers, found.events, found.bookmarks, found.resumed, found.lost, found.compacted)
     return [count(figure) for figure in figures]
+
+
+# -- recovery ----------------------------------------------------------------------------------------------
+
+
+class PhaseRow(NamedTuple):
+    """One phase of recovery. `note`: why it has no time."""
+
+    phase: str
+    taken_s: float | None
+    note: str = ""
+
+
+def recovery_phases(result: Result) -> list[PhaseRow]:
+    """Return the phases that apply, in the order in which they ended. Of several faults, each shows the worst."""
+    rows = (phase_row(phase, result.recoveries) for phase in PHASES)
+    return sorted(filter(None, rows), key=lambda row: inf if row.taken_s is None else row.taken_s)
+
+
+def phase_row(phase: str, recoveries: Sequence[Recovery]) -> PhaseRow | None:
+    """Return the worst of a phase after some faults. None: it applies to none of them."""
+    for one in recoveries:
+        if phase in one.not_reached:
+            watched_s = one.watched_s.get(phase)
+            return PhaseRow(phase, None, NOT_REACHED if watched_s is None else f"not within {seconds(watched_s)}")
+    for one in recoveries:
+        if phase in one.not_observed:
+            return PhaseRow(phase, None, one.not_observed[phase])
+    times_s = [taken_s for one in recoveries if (taken_s := one.phases_s.get(phase)) is not None]
+    return PhaseRow(phase, max(times_s)) if times_s else None
 
 
 # -- the environment ---------------------------------------------------------------------------------------

@@ -341,6 +341,30 @@ class OperationBounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True, k
     total: Annotated[Bound | None, Meta(description="All outages together.")] = None
 
 
+class PercentBound(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Limits of a share, in percent."""
+
+    at_most: Annotated[Annotated[float, Meta(ge=0, le=100)] | None, Meta(description="Upper limit.")] = None
+    at_least: Annotated[Annotated[float, Meta(ge=0, le=100)] | None, Meta(description="Lower limit.")] = None
+
+
+class DegradationBounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Limits of the failed and slow requests of one operation group. Outages count too."""
+
+    longest: Annotated[Bound | None, Meta(description="The longest time with failed or slow requests.")] = None
+    total: Annotated[Bound | None, Meta(description="All such times together.")] = None
+    percent: Annotated[
+        PercentBound | None, Meta(description="The share of all requests of the load that failed or were slow.")
+    ] = None
+    slow_s: Annotated[
+        Period | None,
+        Meta(
+            description="A request is slow if its response comes this long after it was due. "
+            "Default: 100ms, for rollouts and replacements 1s."
+        ),
+    ] = field(name="slow", default=None)
+
+
 class Conviction(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """For an experiment that claims that an engine is broken. With this engine, a run passes if the checker reports a
     violation and fails if it does not. Other violations are shown but do not count. With any other engine the field has
@@ -362,6 +386,10 @@ class Expect(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
             description="Limits of outages, by group of operations. write and read: those of register, create, store, "
             "put and lock. The others have the names of their workloads."
         ),
+    ] = {}
+    degradation: Annotated[
+        dict[OperationGroup, DegradationBounds],
+        Meta(description="Limits of failed and slow requests, by group of operations."),
     ] = {}
     recovery: Annotated[
         dict[Phase, Bound],
@@ -423,7 +451,7 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
             "does not depend on single faults, as with a random schedule."
         ),
     ] = "inconclusive"
-    expect: Annotated[Expect, Meta(description="Limits of outages and recovery.")] = Expect()
+    expect: Annotated[Expect, Meta(description="Limits of outages, degradation and recovery.")] = Expect()
     observe_s: Annotated[
         Period, Meta(description="Interval at which etcd members, API servers and load balancer are polled.")
     ] = field(name="observe", default=0.025)

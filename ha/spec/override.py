@@ -88,12 +88,20 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
         )
         for group, limits in expect.unavailability.items()
     }
+    degradation = {
+        group: msgspec.structs.replace(
+            limits, longest=limits.longest and bound(limits.longest), total=limits.total and bound(limits.total)
+        )
+        for group, limits in expect.degradation.items()
+    }
     recovery = {phase: bound(limits) for phase, limits in expect.recovery.items()}
     return msgspec.structs.replace(
         experiment,
         duration_s=scaled(experiment.duration_s),
         observe_s=scaled(experiment.observe_s),
         faults=[fault(one) for one in experiment.faults],
-        expect=msgspec.structs.replace(expect, unavailability=unavailability, recovery=recovery),
+        expect=msgspec.structs.replace(
+            expect, unavailability=unavailability, degradation=degradation, recovery=recovery
+        ),
         liveness=liveness and msgspec.structs.replace(liveness, within_s=scaled(liveness.within_s)),
     )

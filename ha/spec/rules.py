@@ -195,6 +195,9 @@ def _bounds(spec: Experiment) -> Iterator[tuple[str, Bound]]:
     for group, bounds in spec.expect.unavailability.items():
         path = f"expect.unavailability.{group}"
         yield from ((f"{path}.{n}", b) for n, b in [("longest", bounds.longest), ("total", bounds.total)] if b)
+    for group, limits in spec.expect.degradation.items():
+        path = f"expect.degradation.{group}"
+        yield from ((f"{path}.{n}", b) for n, b in [("longest", limits.longest), ("total", limits.total)] if b)
     for phase, bound in spec.expect.recovery.items():
         yield f"expect.recovery.{phase}", bound
 

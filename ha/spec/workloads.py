@@ -85,10 +85,12 @@ def check_measurable(spec: Experiment, report: Report) -> None:
     if not any("write" in kind.operations for kind in kinds.values()):
         message = "no workload writes, so a lost write could not be found"
         report("workloads", message, allowed=_workload_of_type(_types_with("write")))
-    for group in spec.expect.unavailability:
-        if not any(group in kind.operations for kind in kinds.values()):
-            message, allowed = f"no workload has {group} operations", _workload_of_type(_types_with(group))
-            report(f"expect.unavailability.{group}", message, allowed=allowed)
+    for section, groups in (("unavailability", spec.expect.unavailability), ("degradation", spec.expect.degradation)):
+        for group in groups:
+            if not any(group in kind.operations for kind in kinds.values()):
+                message, allowed = f"no workload has {group} operations", _workload_of_type(_types_with(group))
+                report(f"expect.{section}.{group}", message, allowed=allowed)
+    _check_degradation_limits(spec, report)
     if "pods_running_elsewhere" in spec.expect.recovery and "deployment" not in kinds:
         path = "expect.recovery.pods_running_elsewhere"
         report(path, "no workload runs Pods", allowed=_workload_of_type(["deployment"]))
@@ -106,3 +108,15 @@ def _types_with(group: OperationGroup) -> list[WorkloadType]:
 
 def _workload_of_type(types: Sequence[WorkloadType]) -> str:
     return "a workload of type " + join_or(types)
+
+
+def _check_degradation_limits(spec: Experiment, report: Report) -> None:
+    for group, limits in spec.expect.degradation.items():
+        percent, path = limits.percent, f"expect.degradation.{group}"
+        if percent is None:
+            if limits.longest is None and limits.total is None:
+                report(path, "sets no limit", allowed="longest, total, percent")
+        elif percent.at_least is None and percent.at_most is None:
+            report(f"{path}.percent", "sets no limit", allowed="at_most, at_least or both")
+        elif percent.at_most is not None and (percent.at_least or 0) > percent.at_most:
+            report(f"{path}.percent", "at_least is more than at_most", allowed="at_least <= at_most")

@@ -58,6 +58,13 @@ class Connection:
         self._http = self._connect()
         self._values = count()
         self._served = True
+        self._unserved_since_s = 0.0
+        self.late_s = 0.0
+        """How long ago the next operation was due."""
+
+    def unserved_for_s(self) -> float:
+        """Return for how long all requests of this client have failed."""
+        return 0.0 if self._served else self._recorder.now_s() - self._unserved_since_s
 
     def new_value(self) -> str:
         """Return a value that no other operation writes."""
@@ -83,8 +90,24 @@ class Connection:
         """Raises HttpError."""
         return await self._http.request(method, target, body=body, headers=_HEADERS, timeout_s=self._timeout_s)
 
+    def _begin(
+        self,
+        type_: OperationType,
+        key: str,
+        *,
+        value: str | None = None,
+        expected: int | None = None,
+        store: StoreCall | None = None,
+    ) -> Operation:
+        late_s, self.late_s = self.late_s, 0.0
+        return self._recorder.begin(
+            self.workload, self.number, type_, key, value=value, expected=expected, store=store, late_s=late_s
+        )
+
     async def _complete(self, begun: Operation, reply: Reply) -> Operation:
         """Record the reply. Disconnect if the request was not served."""
+        if self._served:
+            self._unserved_since_s = begun.invoked_s
         operation = self._recorder.complete(begun, reply)
         await self._finish(reply)
         return operation
@@ -106,13 +129,13 @@ class ApiClient(Connection):
     ) -> Operation:
         """Perform one operation and record it."""
         request = configmaps.call(type_, self.workload, key, value=value, expected=expected)
-        begun = self._recorder.begin(self.workload, self.number, type_, key, value=value, expected=expected)
+        begun = self._begin(type_, key, value=value, expected=expected)
         return await self._complete(begun, await self._request(type_, request))
 
     async def read_by_list(self, key: str) -> Operation:
         """Read a key with a consistent list, and record it as a read."""
         request = configmaps.list_call(key)
-        begun = self._recorder.begin(self.workload, self.number, "read", key)
+        begun = self._begin("read", key)
         try:
             reply = configmaps.interpret_list(await self._send(request.method, request.target, request.body))
         except HttpError as error:
@@ -155,7 +178,7 @@ class StoreClient(Connection):
         """Perform one operation and record it."""
         key, type_ = store_calls.key_of(request), store_calls.type_of(request)
         call = StoreCall(member=self.member, request=request)
-        begun = self._recorder.begin(self.workload, self.number, type_, key, store=call)
+        begun = self._begin(type_, key, store=call)
         try:
             response = await self._send("POST", store_calls.path(request), store_calls.body(request))
             reply = store_calls.interpret(request, response)

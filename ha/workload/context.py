@@ -101,6 +101,7 @@ async def take_turns(
 
     async def work(client: C) -> None:
         while await arrivals.wait(until):
+            client.late_s = client.unserved_for_s() if arrivals.rate_per_s is None else arrivals.lateness_s
             await turn(client)
             await client.back_off(until)
 

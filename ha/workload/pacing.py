@@ -3,9 +3,10 @@
 In an open loop, requests arrive at a fixed rate, however long the responses take. Arrival n is due at ``start + n /
 rate`` and goes to the first free client. If all clients are busy, arrivals wait and are then taken as fast as possible.
 The latency of an operation counts from the moment when it is sent. The wait before it, which "coordinated omission"
-hides, is recorded separately: how many arrivals were late, and by how much.
+hides, is recorded as well: outages and degradations count from when a request was due.
 
-In a closed loop, every client sends its next request as soon as it has a response.
+In a closed loop, every client sends its next request as soon as it has a response. After a failure, its next requests
+are due from the last response that a server gave.
 """
 
 from __future__ import annotations
@@ -27,6 +28,8 @@ class Arrivals:
         self.late = 0
         """Arrivals that had to wait for a free client."""
         self.lateness_s_max = 0.0
+        self.lateness_s = 0.0
+        """Of the arrival that `wait` has just returned."""
 
     async def wait(self, until: trio.Event) -> bool:
         """Wait for the next arrival. Returns False if `until` is set first."""
@@ -40,12 +43,14 @@ class Arrivals:
         lateness_s = trio.current_time() - due
         if lateness_s > 0:
             self.late += 1
+            self.lateness_s = lateness_s
             self.lateness_s_max = max(self.lateness_s_max, lateness_s)
             return True
         with trio.move_on_at(due):
             await until.wait()
             self.taken -= 1
             return False
+        self.lateness_s = 0.0
         return True
 
 

@@ -58,8 +58,13 @@ class Recorder:
         value: str | None = None,
         expected: int | None = None,
         store: StoreCall | None = None,
+        late_s: float = 0.0,
     ) -> Operation:
-        """Begin an operation, whose outcome is unknown until `complete`. `store`: the request, if it goes to etcd."""
+        """Begin an operation, whose outcome is unknown until `complete`.
+
+        `store`: the request, if it goes to etcd. `late_s`: how long ago it was due.
+        """
+        now_s = self.now_s()
         operation = Operation(
             workload=workload,
             client=client,
@@ -67,7 +72,8 @@ class Recorder:
             key=key,
             value=value,
             expected=expected,
-            invoked_s=self.now_s(),
+            invoked_s=now_s,
+            due_s=now_s - late_s if late_s else None,
             outcome="info",
             store=store,
         )

@@ -101,7 +101,7 @@ async def _operate(
     async def work(client: int) -> None:
         while await arrivals.wait(until):
             name = next_deployment()
-            begun = context.recorder.begin(context.name, client, type_, name)
+            begun = context.recorder.begin(context.name, client, type_, name, late_s=arrivals.lateness_s)
             await operation(name)
             context.recorder.complete(begun, Reply(outcome="ok"))
 

@@ -49,7 +49,7 @@ class ServiceClient(Connection):
 
     async def get(self) -> Operation:
         """Perform one operation and record it."""
-        begun = self._recorder.begin(self.workload, self.number, "service", self.workload)
+        begun = self._begin("service", self.workload)
         try:
             response = await self._send("GET", "/", b"")
         except HttpError as error:

@@ -43,8 +43,9 @@ def test_total_and_longest_cover_all_outages():
     )
     found = measure(operations)
     assert len(found.windows) == 2
-    assert found.total_s == pytest.approx(0.604 + 1.804)
-    assert found.longest_s == pytest.approx(1.804)
+    assert found.total_s == pytest.approx(0.604 + 1.5)
+    assert found.longest_s == pytest.approx(1.5), "no request was due in the 0.3 s after the last failure"
+    assert found.longest_possible_s == pytest.approx(1.85)
 
 
 def test_outage_at_the_end_of_the_load_is_open_ended():
@@ -52,8 +53,10 @@ def test_outage_at_the_end_of_the_load_is_open_ended():
     assert not measure(steady(0, 10)).open_ended
 
 
-def test_time_without_requests_is_no_outage():
-    assert measure(steady(0, 3) + steady(7, 10)).windows == []
+def test_time_without_requests_is_unknown():
+    found = measure(steady(0, 3) + steady(7, 10))
+    assert (found.windows, found.unobserved) == ([], [Window(pytest.approx(2.954), 7.0)])
+    assert found.longest_possible_s == pytest.approx(4.05)
 
 
 def test_slow_operation_among_fast_ones_is_no_outage():
@@ -65,8 +68,29 @@ def test_outage_without_a_later_success_ends_with_the_interval():
     assert found.windows == [Window(8.0, 10.0)]
 
 
-def test_group_without_success_is_unavailable_from_its_first_request():
-    assert measure(writes((2.0, 3.0), (3.0, 4.0), outcome="fail")).windows == [Window(2.0, 10.0)]
+def test_group_without_success_is_unavailable_while_it_has_requests_and_unknown_otherwise():
+    found = measure(writes((2.0, 3.0), (3.0, 4.0), outcome="fail"))
+    assert (found.windows, found.open_ended) == ([Window(2.0, 4.0)], True)
+    assert found.unobserved == [Window(0.0, 2.0), Window(4.0, 10.0)]
+
+
+def test_outage_counts_from_when_a_request_was_due():
+    found = measure([*steady(0, 1), op("write", "a", 6.0, 9.0, due_s=1.0), *steady(9, 10)])
+    assert (found.windows, found.unobserved) == ([Window(1.0, 9.0)], [])
+
+
+def test_quick_failures_of_a_slow_client_are_one_outage():
+    refused = writes(*((2 + i * 0.5, 2.001 + i * 0.5) for i in range(9)), outcome="fail")
+    assert measure([*steady(0, 2, 0.5), *refused, *steady(6.5, 10, 0.5)]).windows == [Window(2.0, pytest.approx(6.001))]
+
+
+def test_a_stuck_request_counts_only_until_a_later_one_succeeds():
+    assert measure(steady(0, 10, 0.5) + writes((2.1, 9.0), outcome="info")).windows == [Window(2.1, 2.504)]
+
+
+def test_lost_races_of_a_slow_client_are_no_outage():
+    lost = [op("cas", "a", at_s, at_s + 0.004, "fail", error="409 Conflict") for at_s in (4.0, 4.5, 5.0)]
+    assert measure([*steady(0, 4, 0.5), *lost, *steady(5.5, 10, 0.5)]).windows == []
 
 
 def test_outage_ends_with_a_later_success_requested_within_the_interval():
@@ -79,7 +103,7 @@ def test_outage_ends_with_a_later_success_requested_within_the_interval():
 def test_groups_are_measured_separately_and_only_with_requests():
     found = unavailability([*steady(0, 10), op("read", "a", 3.0, 3.5, "info")], 0.0, 10.0)
     assert found["write"].longest_s == 0
-    assert found["read"].windows == [Window(3.0, 10.0)]
+    assert found["read"].windows == [Window(3.0, 3.5)]
     assert set(unavailability(steady(0, 10), 0.0, 10.0)) == {"write"}
     assert unavailability(steady(0, 10), 20.0, 30.0) == {}
 

@@ -3,10 +3,14 @@ from __future__ import annotations
 from typing import get_args
 
 import pytest
+from msgspec.structs import replace
 
+from ha.check.availability import unavailability
 from ha.check.claims import evaluate, ignore_time_limits
+from ha.check.degradation import degradation
 from ha.history.result import Claim, Recovery, Unavailability, Window
-from ha.spec import PHASES, Bound, Expect, OperationBounds, Phase
+from ha.spec import PHASES, Bound, DegradationBounds, Expect, OperationBounds, PercentBound, Phase
+from tests.unit.check.test_degradation import load
 
 DOWN = {"write": Unavailability(longest_s=1.5, total_s=2.5)}
 
@@ -102,3 +106,45 @@ def test_a_busy_machine_excuses_broken_limits_on_time_only(checker, counts):
     broken = Claim(checker=checker, expectation="e", measured="m", held=False)
     kept = Claim(checker=checker, expectation="e", measured="m", held=True)
     assert [claim.held for claim in ignore_time_limits([broken, kept])] == [counts, True]
+
+
+@pytest.mark.parametrize(
+    ("bound", "holds"),
+    [
+        ({"at_most_s": 1}, False),
+        ({"at_most_s": 3}, None),
+        ({"at_most_s": 5}, True),
+        ({"at_least_s": 1}, True),
+        ({"at_least_s": 3}, None),
+        ({"at_least_s": 5}, False),
+    ],
+)
+def test_a_limit_between_the_outage_and_the_gap_was_not_tested(bound, holds):
+    found = {"write": Unavailability(longest_s=2, total_s=2, longest_possible_s=4)}
+    assert [claim.held for claim in evaluate(longest_write_outage(**bound), found, [])] == [holds]
+
+
+@pytest.mark.parametrize(("at_most_s", "holds"), [(1, False), (3, None)])
+def test_a_phase_that_did_not_end_breaks_only_limits_that_were_observed(at_most_s, holds):
+    unfinished = replace(recovery("raft_election"), watched_s={"raft_election": 2})
+    interrupted = replace(unfinished, not_reached=[], not_observed={"raft_election": "interrupted"})
+    for one in (unfinished, interrupted):
+        assert held(election(at_most_s=at_most_s), [recovery(raft_election=0.5), one]) == [holds]
+
+
+@pytest.mark.parametrize(
+    ("bad_every", "bounds", "holds"),
+    [
+        (3, {"longest": Bound(at_most_s=30)}, False),
+        (3, {"longest": Bound(at_most_s=45)}, True),
+        (3, {"total": Bound(at_least_s=39)}, True),
+        (3, {"percent": PercentBound(at_most=20)}, False),
+        (3, {"percent": PercentBound(at_least=20, at_most=25)}, True),
+        (1, {"longest": Bound(at_most_s=30)}, False),
+    ],
+)
+def test_limits_of_degradation_count_outages_too(bad_every, bounds, holds):
+    operations = load(bad=(10, 50), bad_every=bad_every)
+    expect = Expect(degradation={"write": DegradationBounds(**bounds)})
+    claims = evaluate(expect, unavailability(operations, 0, 60), [], degradation(operations, 0, 60))
+    assert [claim.held for claim in claims] == [holds]

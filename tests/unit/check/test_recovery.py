@@ -6,7 +6,7 @@ from typing import get_args
 import pytest
 
 from ha.check.recovery import recoveries, worst
-from ha.history import BackendChange, FaultEvent, LeaseChange, MemberSample, NodeCondition, PodChange
+from ha.history import BackendChange, FaultEvent, LeaseChange, MemberSample, NodeCondition, ObserverChange, PodChange
 from ha.history.result import NodeRecord, Recovery
 from ha.spec import PHASES, FaultName
 from tests.unit.check.ops import op
@@ -81,10 +81,10 @@ def test_ejection_of_another_backend_does_not_count():
     assert recovery.not_reached == ["load_balancer_detection"]
 
 
-@pytest.mark.parametrize(("fault", "not_reached"), [("slow-disk", []), ("pause", ["load_balancer_detection"])])
-def test_only_a_fault_that_stops_the_node_again_ends_the_measurement(fault, not_reached):
+@pytest.mark.parametrize(("fault", "interrupted"), [("slow-disk", []), ("pause", ["load_balancer_detection"])])
+def test_only_a_fault_that_stops_the_node_again_ends_the_measurement(fault, interrupted):
     events = [backend(1, CP1, up=True), inject(10, CP1), inject(10.1, CP1, fault=fault), backend(11, CP1, up=False)]
-    assert recoveries(events, [], NODES)[0].not_reached == not_reached
+    assert recoveries(events, [], NODES)[0].not_observed.keys() == set(interrupted)
 
 
 def test_backend_already_ejected_needs_no_detection():
@@ -188,7 +188,8 @@ def test_events_after_a_second_fault_on_the_same_node_belong_to_it():
     events = [NodeCondition(at_s=1, node=W1, ready="True"), inject(10, W1), inject(20, W1, index=1)]
     events.append(NodeCondition(at_s=25, node=W1, ready="Unknown"))
     first, second = recoveries(events, [], NODES)
-    assert first.not_reached == ["node_not_ready"]
+    assert (first.not_reached, first.not_observed) == ([], {"node_not_ready": "interrupted by the next fault"})
+    assert first.watched_s == {"node_not_ready": 10}
     assert second.phases_s["node_not_ready"] == pytest.approx(5)
 
 
@@ -244,3 +245,33 @@ def test_every_fault_is_measured(fault):
     recovery = one([inject(10, CP1, fault=fault)], [op("write", "a", 11, 12)])
     assert set(recovery.phases_s) == set(PHASES)
     assert recovery.phases_s["first_write"] == pytest.approx(2)
+
+
+def test_first_write_is_measured_across_a_second_fault():
+    writes = [op("write", "a", 9.9, 9.91), op("write", "a", 10, 12.7, "info"), op("write", "a", 12.7, 12.8)]
+    first, _ = recoveries([inject(10, CP1), inject(11, CP1, index=1)], writes, NODES)
+    assert (first.phases_s["first_write"], first.not_reached, first.watched_s) == (pytest.approx(2.8), [], {})
+
+
+def test_first_write_of_a_harmless_fault_ignores_the_outage_of_the_next():
+    writes = [op("write", "a", 10.01, 10.02), op("write", "a", 10.6, 15)]
+    first, second = recoveries([inject(10, W1), inject(10.5, CP1, index=1)], writes, NODES)
+    assert [first.phases_s["first_write"], second.phases_s["first_write"]] == pytest.approx([0.02, 4.5])
+
+
+def test_first_write_after_a_pause_of_the_clients_is_only_an_upper_bound():
+    recovery = one([inject(10, CP1)], [op("write", "a", 10.1, 10.3, "info"), op("write", "a", 14, 14.01)])
+    assert [recovery.watched_s["first_write"], recovery.phases_s["first_write"]] == pytest.approx([0.3, 4.01])
+
+
+def test_a_dead_load_balancer_detects_nothing():
+    blind, seeing = (ObserverChange(at_s=at_s, subject="load-balancer", blind=at_s == 9) for at_s in (9, 16))
+    recovery = one([backend(1, CP1, up=True), blind, inject(10, CP1), seeing, backend(16.1, CP1, up=False)])
+    assert recovery.phases_s["load_balancer_detection"] is None
+    assert recovery.not_observed == {"load_balancer_detection": "the load balancer did not answer"}
+
+
+def test_a_phase_is_not_observed_if_the_api_stays_away():
+    blind = ObserverChange(at_s=12, subject="api", blind=True)
+    recovery = one([NodeCondition(at_s=1, node=W1, ready="True"), inject(10, W1), blind])
+    assert (recovery.not_reached, recovery.not_observed) == ([], {"node_not_ready": "no API server was ready"})

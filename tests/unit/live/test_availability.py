@@ -111,6 +111,7 @@ def test_old_outages_are_forgotten_but_not_the_current_state() -> None:
         write(1.0, 1.01),
         write(2.0, 2.1, "fail"),
         write(2.1, 2.2, "fail", client=1),
+        write(2.9, 2.95, "fail"),
         write(3.0, 3.01),
         write(5.0, 5.01),
     ):

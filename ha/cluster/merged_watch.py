@@ -1,0 +1,54 @@
+"""One stream of changes from the informers of several API servers.
+
+All servers report the same changes in the same order, each at its own pace. The first report of a change counts. A
+server that lags behind reports only versions that are older than the merged copy, or objects that are already deleted.
+"""
+
+from __future__ import annotations
+
+from ha.kube.informer import OnChange
+from ha.kube.kinds import Object
+from ha.kube.meta import object_key
+from ha.kube.workqueue import Key
+
+_REMEMBERED_DELETIONS = 10_000
+
+
+class MergedWatch:
+    """Pass `update` to each informer. `on_change` receives every change once."""
+
+    def __init__(self, on_change: OnChange) -> None:
+        self._on_change = on_change
+        self._objects: dict[Key, Object] = {}
+        self._deleted: dict[str, None] = {}
+        """Uids, the oldest first."""
+
+    def list(self) -> list[Object]:
+        return list(self._objects.values())
+
+    def update(self, old: Object | None, new: Object | None) -> None:
+        reported = new or old
+        assert reported is not None, "a change has an old or a new object"
+        key, uid = object_key(reported), reported["metadata"]["uid"]
+        if uid in self._deleted:
+            return
+        known = self._objects.get(key)
+        if known is not None and known["metadata"]["uid"] != uid:
+            self._delete(known)  # another object has taken its name
+            known = None
+        if new is None:
+            self._delete(known or reported)
+        elif known is None or _version(new) > _version(known):
+            self._objects[key] = new
+            self._on_change(known, new)
+
+    def _delete(self, obj: Object) -> None:
+        self._objects.pop(object_key(obj), None)
+        self._deleted[obj["metadata"]["uid"]] = None
+        if len(self._deleted) > _REMEMBERED_DELETIONS:
+            del self._deleted[next(iter(self._deleted))]
+        self._on_change(obj, None)
+
+
+def _version(obj: Object) -> int:
+    return int(obj["metadata"]["resourceVersion"])

@@ -1,0 +1,27 @@
+from __future__ import annotations
+
+from ha.cluster.merged_watch import MergedWatch
+
+
+def pod(uid, version):
+    return {"metadata": {"namespace": "default", "name": "web", "uid": uid, "resourceVersion": str(version)}}
+
+
+CHANGES = [(None, pod("a", 1)), (pod("a", 1), pod("a", 2)), (pod("a", 2), None), (None, pod("b", 4))]
+
+
+def merged(reports):
+    seen = []
+    watch = MergedWatch(lambda old, new: seen.append((old, new)))
+    for report in reports:
+        watch.update(*report)
+    return seen
+
+
+def test_a_server_that_lags_behind_repeats_nothing():
+    for lag in range(len(CHANGES) + 1):
+        assert merged([*CHANGES[:lag], *CHANGES, *CHANGES[lag:]]) == CHANGES
+
+
+def test_a_new_object_of_the_same_name_deletes_the_old_one():
+    assert merged([*CHANGES[:2], CHANGES[3], CHANGES[2]]) == CHANGES
