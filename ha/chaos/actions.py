@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Protocol
 
 import trio
@@ -11,6 +12,13 @@ import trio
 from ha.chaos.targets import Victim
 from ha.cluster.cluster import Cluster
 from ha.world import Bandwidth, Cut, Delay, Disturbance, Evidence, Link, NotAttestedError, Refuse, SlowDisk
+
+_STOP_GRACE_S = 1.0
+"""How long a stopped process may take to exit. A real etcd leader would spend seconds on looking for a successor."""
+_START_S = 2.0
+"""How long the start of a process may take, after its back-off."""
+_HOLD_POLL_S = 0.05
+_ALREADY_DOWN: Evidence = {"already": "down"}
 
 
 class Action(Protocol):
@@ -44,24 +52,25 @@ class _VictimAction:
 class KillAction(_VictimAction):
     """SIGKILL, like a power cut (a whole node) or the OOM killer (one process).
 
-    Undoing it boots the node. A single process is restarted by its kubelet or, if it is the first process of the node,
-    by the init system. Undoing waits for that.
+    A node stays down until this is undone. A single process is restarted by its kubelet or, if it is the first process
+    of the node, by the init system. Undoing waits for that.
     """
 
     boot_delay_s: float = 0.0
 
     async def inject(self, cluster: Cluster) -> Evidence:
-        if self.victim.process is None:
-            return await cluster.power_off(self.victim.node)
-        return await cluster.signal(self.victim.node, "kill", process=self.victim.process)
+        node, process = self.victim.node, self.victim.process
+        if process is not None:
+            return await _end_once(cluster, self.victim, cluster.signal(node, "kill", process=process))
+        await cluster.hold("down", node, None)
+        return await _unless_down(cluster.power_off(node))
 
     async def undo(self, cluster: Cluster) -> Evidence:
-        if self.victim.process is None:
-            if self.boot_delay_s:
-                await trio.sleep(self.boot_delay_s)
-            process = await cluster.boot(self.victim.node)
-            return {"booted": {process.name: process.pid}}
-        return await _wait_running(cluster, self.victim.node, self.victim.process)
+        if self.victim.process is not None:
+            return await _wait_running(cluster, self.victim.node, self.victim.process)
+        if self.boot_delay_s:
+            await trio.sleep(self.boot_delay_s)
+        return await cluster.release("down", self.victim.node, None)
 
 
 class WipeDiskAction(KillAction):
@@ -73,13 +82,24 @@ class WipeDiskAction(KillAction):
 
     async def inject(self, cluster: Cluster) -> Evidence:
         node, process = self.victim.node, self.victim.process
-        if process is not None and process not in {info.name for info in await cluster.world.processes(node)}:
-            return await cluster.world.wipe(node, process=process)  # it is down, perhaps because of its disk
-        await cluster.signal(node, "pause", process=process)
+        if process is None:
+            await cluster.hold("down", node, None)
+            return await self._wipe(cluster, partial(cluster.power_off, node))
+        await cluster.hold("paused", node, process)  # covers a start during the wipe
         try:
+            if process not in {info.name for info in await cluster.world.processes(node)}:
+                return await cluster.world.wipe(node, process=process)  # it is down, perhaps because of its disk
+            return await self._wipe(cluster, partial(cluster.signal, node, "kill", process=process))
+        finally:
+            await cluster.release("paused", node, process)
+
+    async def _wipe(self, cluster: Cluster, kill: Callable[[], Awaitable[Evidence]]) -> Evidence:
+        node, process = self.victim.node, self.victim.process
+        try:
+            await _unless_down(cluster.signal(node, "pause", process=process))
             wiped = await cluster.world.wipe(node, process=process)
         finally:
-            killed = await super().inject(cluster)
+            killed = await _unless_down(kill())
         return {**killed, **wiped}
 
 
@@ -87,10 +107,25 @@ class PauseAction(_VictimAction):
     """SIGSTOP: processes freeze with open connections, as under a stalled hypervisor or heavy swapping."""
 
     async def inject(self, cluster: Cluster) -> Evidence:
-        return await cluster.signal(self.victim.node, "pause", process=self.victim.process)
+        await cluster.hold("paused", self.victim.node, self.victim.process)
+        return await _unless_down(cluster.signal(self.victim.node, "pause", process=self.victim.process))
 
     async def undo(self, cluster: Cluster) -> Evidence:
-        return await cluster.signal(self.victim.node, "resume", process=self.victim.process)
+        return await cluster.release("paused", self.victim.node, self.victim.process)
+
+
+class StopAction(_VictimAction):
+    """An orderly stop, like ``systemctl stop``, moving the manifest of a static Pod away, or ``poweroff``."""
+
+    async def inject(self, cluster: Cluster) -> Evidence:
+        node, process = self.victim.node, self.victim.process
+        await cluster.hold("down", node, process)
+        return await _unless_down(cluster.shut_down(node, process=process, grace_s=_STOP_GRACE_S))
+
+    async def undo(self, cluster: Cluster) -> Evidence:
+        node, process = self.victim.node, self.victim.process
+        released = await cluster.release("down", node, process)
+        return released if process is None else await _wait_running(cluster, node, process)
 
 
 class RestartAction(_VictimAction):
@@ -99,25 +134,46 @@ class RestartAction(_VictimAction):
     async def inject(self, cluster: Cluster) -> Evidence:
         node, process = self.victim.node, self.victim.process
         if process is not None:
-            exited = await cluster.signal(node, "terminate", process=process)
+            exited = await _end_once(cluster, self.victim, cluster.shut_down(node, process=process))
             return {**exited, **await _wait_running(cluster, node, process)}
-        exited = await cluster.shut_down(node)
-        booted = await cluster.boot(node)
-        return {**exited, "booted": {booted.name: booted.pid}}
+        await cluster.hold("down", node, None)
+        try:
+            exited = await _unless_down(cluster.shut_down(node))
+        finally:
+            booted = await cluster.release("down", node, None)
+        return {**exited, **booted}
 
     async def undo(self, cluster: Cluster) -> Evidence:  # noqa: ARG002  (see Action)
         raise AssertionError(f"a restart of {self.victim} has nothing to undo")
 
 
+async def _unless_down(signalled: Awaitable[Evidence]) -> Evidence:
+    """Return the evidence of a signal to a victim under a hold. The hold also covers a victim that is not running."""
+    try:
+        return await signalled
+    except LookupError:
+        return _ALREADY_DOWN
+
+
+async def _end_once(cluster: Cluster, victim: Victim, signalled: Awaitable[Evidence]) -> Evidence:
+    """Return the evidence of a signal without a hold. Raises LookupError if the victim is down and free to start."""
+    try:
+        return await signalled
+    except LookupError:
+        if not cluster.is_held(victim.node, victim.process):
+            raise
+        return _ALREADY_DOWN
+
+
 async def _wait_running(cluster: Cluster, node: str, process: str) -> Evidence:
-    """Wait until a process runs again. Raises NotAttestedError after twice the maximum back-off."""
-    limit_s = 2 * cluster.plan.topology.timings.container_backoff_max
+    """Wait until a process runs again, unless another fault prevents that. Raises NotAttestedError."""
+    limit_s = 2 * cluster.plan.topology.timings.container_backoff_max + _START_S
     with trio.move_on_after(limit_s):
         while True:
-            for info in await cluster.world.processes(node):
-                if info.name == process:
-                    return {"running": {process: info.pid}}
-            await trio.sleep(0.02)
+            with trio.move_on_after(_HOLD_POLL_S):
+                return {"running": {process: (await cluster.world.wait_started(node, process)).pid}}
+            if cluster.is_held(node, process):
+                return {"still": "held by another fault"}
     raise NotAttestedError(f"{process} on {node} did not run again within {limit_s:g} s")
 
 

@@ -13,6 +13,7 @@ from ha.chaos.actions import (
     PauseAction,
     ResetAction,
     RestartAction,
+    StopAction,
     WipeDiskAction,
 )
 from ha.chaos.targets import Victim
@@ -124,6 +125,7 @@ def _required(value: T | None) -> T:
 
 ACTIONS: Mapping[FaultName, Callable[[Occurrence], Sequence[Action]]] = {
     "kill": _kill,
+    "stop": lambda one: [StopAction(victim) for victim in one.victims],
     "pause": lambda one: [PauseAction(victim) for victim in one.victims],
     "restart": lambda one: [RestartAction(victim) for victim in one.victims],
     "wipe-disk": lambda one: [WipeDiskAction(victim) for victim in one.victims],

@@ -5,7 +5,10 @@ still in force are undone in reverse order of injection. If an undo fails, the f
 follows.
 
 An injection that has begun is completed and recorded even if the load ends meanwhile. Half a restart would leave a node
-down, and a fault without a record would not count in the verdict.
+down, and a fault without a record would not count in the verdict. A fault that began so late that the end of the load
+cuts it short is not attested.
+
+A single process that was killed comes back by itself. A task watches for that, and records the time.
 """
 
 from __future__ import annotations
@@ -21,14 +24,17 @@ from ha.chaos.faults import ACTIONS, Occurrence
 from ha.chaos.targets import Victim, resolve
 from ha.cluster.cluster import Cluster
 from ha.cluster.view import NoLeaderSeenError, View
-from ha.history import Event, FaultEvent
+from ha.history import Event, FaultEvent, ProcessRestart
 from ha.spec import Fault, LogLine, MomentName, Target
 from ha.spec.durations import format_duration
-from ha.spec.faults import INSTANT, MOMENTS
+from ha.spec.faults import INSTANT, MOMENTS, is_crash
 from ha.world import Evidence, Link, NotAttestedError, Random
 
 _LIMIT_S = 30.0
 """Limit of one injection or one undo. Both are shielded from cancellation."""
+_LATE_SHARE = 0.1
+_LATE_S = 0.25
+"""A fault may lose this share of its duration to the end of the load, or this time if that is at most half of it."""
 
 
 class _Active(msgspec.Struct):
@@ -39,10 +45,16 @@ class _Active(msgspec.Struct):
     """The actions that are not undone yet."""
     injected_at: float
     """Time of trio's clock from which the fault lasts. Resolving the target may have taken a while."""
+    crashed: dict[Victim, float] = {}
+    """The single processes that it killed and that have not restarted yet, with the time of the injection event."""
+    cut_short: str = ""
+    """Why it did not last as long as its entry requires."""
 
 
 class Injector:
-    """Injects faults into one cluster. `emit` receives a `FaultEvent` for each injection and each undo."""
+    """Injects faults into one cluster. `emit` receives a `FaultEvent` for each injection and each undo, and a
+    `ProcessRestart` when a killed process runs again.
+    """
 
     def __init__(
         self,
@@ -62,44 +74,72 @@ class Injector:
         self._count = 0
         self._start = 0.0
         self._entries: trio.Nursery | None = None
+        self._watchers: trio.Nursery | None = None
 
     async def run(
         self, faults: Sequence[Fault], *, load_s: float, afterwards: Callable[[], Awaitable[None]] | None = None
     ) -> None:
         """Run the schedule for `load_s` seconds, call `afterwards`, then undo all faults that are still in force."""
-        try:
-            with trio.move_on_after(load_s):
-                self._start = trio.current_time()
-                async with trio.open_nursery() as nursery:
-                    self._entries = nursery
-                    self.add(faults, load_s=load_s)
-                    nursery.start_soon(trio.sleep, load_s)
-            if afterwards is not None:
-                await afterwards()
-        finally:
-            with trio.CancelScope(shield=True):
-                await self._undo_all()
+        async with trio.open_nursery() as watchers:
+            try:
+                with trio.move_on_after(load_s):
+                    self._start = trio.current_time()
+                    async with trio.open_nursery() as nursery:
+                        self._entries, self._watchers = nursery, watchers
+                        self.add(faults, load_s=load_s)
+                        nursery.start_soon(trio.sleep, load_s)
+                if afterwards is not None:
+                    await afterwards()
+            finally:
+                with trio.CancelScope(shield=True):
+                    await self._undo_all()
+                watchers.cancel_scope.cancel()
 
     def add(self, faults: Sequence[Fault], *, load_s: float) -> None:
         """Add faults to the running schedule. Their times and `load_s` are relative to the schedule's start."""
         assert self._entries is not None, "no schedule is running"
+        assert self._watchers is not None
         for fault in faults:
-            self._entries.start_soon(self._run_entry, fault, Random(self._random.getrandbits(64)), self._start, load_s)
+            random = Random(self._random.getrandbits(64))
+            self._entries.start_soon(self._run_entry, fault, random, self._start, load_s, self._watchers)
 
     def end(self) -> None:
         """End the running schedule now."""
         assert self._entries is not None, "no schedule is running"
         self._entries.cancel_scope.cancel()
 
-    async def _run_entry(self, fault: Fault, random: Random, start: float, load_s: float) -> None:
+    async def _run_entry(
+        self, fault: Fault, random: Random, start: float, load_s: float, watchers: trio.Nursery
+    ) -> None:
         for at_s in fault.occurrences_s(load_s):
             await trio.sleep_until(start + at_s)
             moment = {} if fault.when is None else await self._wait_moment(fault, fault.when)
             active = await self._inject(fault, random, moment)
-            if fault.for_s is not None and active is not None:
+            if active is None:
+                continue
+            for victim in active.crashed:
+                watchers.start_soon(self._watch_restart, active, victim)
+            if fault.for_s is not None:
+                if not is_crash(fault):
+                    planned_s = min(fault.for_s, load_s - at_s)
+                    active.cut_short = _cut_short(planned_s, left_s=start + load_s - active.injected_at)
                 await trio.sleep_until(active.injected_at + fault.for_s)
+                active.cut_short = ""
                 if active in self._active:  # `heal` may have undone it
                     await self._undo(active, active.actions)
+
+    async def _watch_restart(self, active: _Active, victim: Victim) -> None:
+        assert victim.process is not None
+        await self._cluster.world.wait_started(victim.node, victim.process)
+        self._record_restart(active, victim)
+
+    def _record_restart(self, active: _Active, victim: Victim) -> None:
+        if (killed_s := active.crashed.pop(victim, None)) is not None:
+            by = "init system" if victim.process == self._cluster.plan.nodes[victim.node].process else "kubelet"
+            now_s = self._now_s()
+            self._emit(
+                ProcessRestart(at_s=now_s, index=active.index, process=str(victim), after_s=now_s - killed_s, by=by)
+            )
 
     async def _wait_moment(self, fault: Fault, when: LogLine | MomentName) -> Evidence:
         """Wait for the moment of a fault, and return evidence. If the load ends first, record the fault as missed."""
@@ -107,7 +147,7 @@ class Injector:
         try:
             return {"moment": await self._cluster.world.wait_log(line.process, line.log)}
         except trio.Cancelled:
-            missed = f"the moment did not come: no {line.process} logged '{line.log}' before the load ended"
+            missed = f"the trigger did not fire: no {line.process} logged '{line.log}' before the load ended"
             self._record(self._now_s(), self._begin(fault), "inject", {}, missed)
             raise
 
@@ -135,6 +175,8 @@ class Injector:
         if not is_instant:
             self._active.append(active)
         await self._perform(active, "inject", actions, moment)
+        if fault.fault == "stop":  # an orderly exit takes time, in which the process is not down yet
+            active.injected_at = trio.current_time()
         return None if is_instant else active
 
     async def _other_ends(self, fault: Fault, victims: Sequence[Victim], random: Random) -> list[str]:
@@ -178,7 +220,13 @@ class Injector:
         failure = f"took over {_LIMIT_S:g} s"
         with trio.CancelScope(shield=True), trio.move_on_after(_LIMIT_S):
             evidence, failure = await self._run_concurrently(what, actions)
-        error = failure or ("" if actions else "the target matched no node")
+        error = failure or active.cut_short or ("" if actions else "the target matched no node")
+        if is_crash(active.fault):
+            for victim in active.victims:
+                if what == "inject" and has_seen(evidence, str(victim), "exited"):
+                    active.crashed[victim] = at_s
+                elif has_seen(evidence, str(victim), "running"):  # the undo may notice it before the watcher
+                    self._record_restart(active, victim)
         self._record(at_s, active, what, {**(moment or {}), **evidence}, error, cut_links(actions))
 
     async def _undo_all(self) -> None:
@@ -233,6 +281,19 @@ class Injector:
                 error=error or None,
             )
         )
+
+
+def has_seen(evidence: Evidence, victim: str, effect: str) -> bool:
+    """Report whether the evidence of a fault shows an effect on one victim, such as ``exited``."""
+    seen = evidence.get(victim)
+    return isinstance(seen, dict) and effect in seen
+
+
+def _cut_short(planned_s: float, *, left_s: float) -> str:
+    """Return the error of a fault that begins `left_s` before the load ends. Empty: it has enough time."""
+    if planned_s - left_s <= max(_LATE_SHARE * planned_s, min(_LATE_S, planned_s / 2)):
+        return ""
+    return f"it began so late that the load ended after {max(left_s, 0):.2f} s of its {format_duration(planned_s)}"
 
 
 def describe(fault: Fault) -> str:

@@ -13,11 +13,11 @@ from math import inf
 
 from ha.history import ComponentExit, Event
 from ha.history.result import FaultRecord, NodeRecord
-from ha.spec.faults import INSTANT
+from ha.spec.faults import INSTANT, OF_PROCESSES
 
 GRACE_S = 1.0
 
-_ENDS_PROCESSES = {"kill", "pause", "restart", "disk-full", "disk-error", "bit-flip", "wipe-disk", "torn-write"}
+_ENDS_PROCESSES = {*OF_PROCESSES, "disk-full", "disk-error", "bit-flip", "torn-write"}
 _LEADS_BY_LEASE = {"kube-scheduler", "kube-controller-manager", "cloud-controller-manager"}
 
 

@@ -13,16 +13,17 @@ import trio
 from ha.cli import errors
 from ha.cli.errors import CommandError
 from ha.cli.local_clusters import running_cluster
-from ha.history import FaultEvent
+from ha.history import FaultEvent, ProcessRestart
 from ha.report.text import evidence_summary, fault_progress
 from ha.spec import Fault, Topology, rules
 from ha.spec.durations import EXAMPLES, parse_duration
-from ha.spec.faults import INSTANT
+from ha.spec.faults import INSTANT, crash_hint, is_crash
 from ha.spec.problems import Problem, SpecError
 from ha.world import Address
 
 _PERIODS = ("for", "latency", "jitter", "offset")
 _FIGURES = ("bytes_per_s", "rate")
+_EVENTS: msgspec.json.Decoder[FaultEvent | ProcessRestart] = msgspec.json.Decoder(FaultEvent | ProcessRestart)
 
 
 def chaos(arguments: argparse.Namespace) -> int:
@@ -30,6 +31,8 @@ def chaos(arguments: argparse.Namespace) -> int:
     fault = parse_fault(arguments, state.shape)
     if (lost := rules.wiped_majority(state.shape, fault)) is not None:
         print(f"ha: note: this {lost}. Afterwards run 'ha down' and 'ha up'", file=sys.stderr)
+    if is_crash(fault) and fault.for_s is not None:
+        print(f"ha: note: {crash_hint(fault)}", file=sys.stderr)
     return trio.run(partial(_inject, Address.parse(state.chaos), state.token, fault))
 
 
@@ -89,8 +92,12 @@ async def _inject(place: Address, token: str, fault: Fault) -> int:
         async for data in stream:
             *lines, buffer = (buffer + data).split(b"\n")
             for line in lines:
-                events.append(msgspec.json.decode(line, type=FaultEvent))
-                _show(events[-1])
+                event = _EVENTS.decode(line)
+                if isinstance(event, FaultEvent):
+                    events.append(event)
+                    _show(event, is_crash=is_crash(fault))
+                else:
+                    print(f"{event.process}: restarted by the {event.by} after {event.after_s:.2f} s", flush=True)
         nursery.cancel_scope.cancel()
     complete = len(events) == (1 if fault.fault in INSTANT else 2)
     return errors.OK if complete and all(event.attested for event in events) else errors.INCONCLUSIVE
@@ -104,7 +111,10 @@ async def _undo_on_interrupt(stream: trio.SocketStream) -> None:
             break
 
 
-def _show(event: FaultEvent) -> None:
-    print(f"{fault_progress(event)} (took {event.took_s:.2f} s)")
+def _show(event: FaultEvent, *, is_crash: bool) -> None:
+    are_running = all(isinstance(seen, dict) and "running" in seen for seen in event.evidence.values())
+    if is_crash and event.action == "undo" and event.attested and are_running:
+        return  # there was nothing to undo
+    print(f"{fault_progress(event)} (took {event.took_s:.2f} s)", flush=True)
     if event.evidence:
         print("  " + evidence_summary(event.evidence, event.evidence).replace("\n", "\n  "), flush=True)

@@ -10,7 +10,7 @@ from ha.cli.json_output import show_json
 from ha.spec.catalogue import resolve
 from ha.spec.load import kind_of, load_document, scenarios
 from ha.spec.problems import Problem, SpecError
-from ha.spec.rules import advice
+from ha.spec.rules import advice, hints
 
 
 def validate(arguments: argparse.Namespace) -> int:
@@ -20,7 +20,9 @@ def validate(arguments: argparse.Namespace) -> int:
     for file in arguments.files:
         try:
             document = load_document(resolve(file, kinds=["topology", "experiment", "benchmark"]))
-            advised = dict.fromkeys(note for one in scenarios(document) for note in advice(one.scenario))
+            advised = dict.fromkeys(
+                note for one in scenarios(document) for note in (*advice(one.scenario), *hints(one.scenario.experiment))
+            )
             notes += (f"{file}: {note}" for note in advised)
         except SpecError as error:
             problems += error.problems

@@ -3,12 +3,16 @@
 It also acts as the init system of each node: it starts the first process (the kubelet or the load balancer) and
 restarts it when it exits, as systemd does for kubeadm (``Restart=always``). The kubelet starts everything else. A node
 that was switched off stays off until it is booted.
+
+Faults keep processes paused or down with `hold` and `release`. All faults of a cluster share these holds
+(`ha.world.holds`), so the end of one fault does not end another.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from contextlib import aclosing, suppress
+from math import inf
 
 import trio
 
@@ -22,7 +26,7 @@ from ha.kube.conditions import condition_status
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, NODE, Object
 from ha.kube.taints import UNINITIALIZED, has_taint
-from ha.world import Evidence, Host, NotAttestedError, ProcessInfo, Signal, World
+from ha.world import Evidence, HoldKind, Holds, Host, NotAttestedError, ProcessInfo, Signal, World
 
 _POLL_MIN_S = 0.02
 _POLL_MAX_S = 0.5
@@ -67,6 +71,7 @@ class Cluster:
         self.world = world
         self.plan = plan
         self._off = set(plan.nodes)
+        self._holds = dict.fromkeys(plan.nodes, Holds())
         self._without_proxy = plan.kubernetes_nodes
         """The nodes on which kube-proxy has not been seen yet."""
 
@@ -74,7 +79,8 @@ class Cluster:
         """Switch a node on. Returns its first process."""
         spec = self.plan.nodes[node]
         process = await self.world.boot(node, spec.process, spec.program, spec.config)
-        self._off.discard(node)
+        if not self._holds[node].keep("down", None):  # else a fault has switched it off meanwhile
+            self._off.discard(node)
         return process
 
     async def boot_all(self) -> None:
@@ -88,16 +94,33 @@ class Cluster:
         self._off.add(node)
         return await self.world.signal(node, "kill")
 
-    async def shut_down(self, node: str) -> Evidence:
-        """Terminate all processes of a node, and kill those that do not exit in time."""
-        self._off.add(node)  # first, so that the kubelet is not restarted
-        try:
-            terminated = await self.world.signal(node, "terminate")
-        except NotAttestedError:
-            terminated = {"terminated": "not all in time; killed the rest"}
-        if await self.world.processes(node):
-            return {**terminated, **await self.power_off(node)}
-        return terminated
+    async def shut_down(self, node: str, *, process: str | None = None, grace_s: float = inf) -> Evidence:
+        """Terminate all processes of a node, or one. Raises LookupError when none is running.
+
+        Kills those that do not exit within `grace_s` or the limit of `World.signal`. Kills paused ones at once, because
+        they cannot handle SIGTERM.
+        """
+        if process is None:
+            self._off.add(node)  # first, so that the kubelet is not restarted
+        running = await self._pids(node, process)
+        if not running:
+            raise LookupError(f"no process {process!r} runs on {node}" if process else f"no process runs on {node}")
+        killed = [name for name in running if self._holds[node].keep("paused", name)]
+        await self._kill(node, killed)
+        if len(killed) < len(running):
+            with trio.move_on_after(grace_s), suppress(NotAttestedError, LookupError):  # the process table decides
+                await self.world.signal(node, "terminate", process=process)
+        left = [name for name, pid in (await self._pids(node, process)).items() if not process or pid == running[name]]
+        await self._kill(node, left)
+        return {"signal": "SIGKILL" if killed or left else "SIGTERM", "exited": running}
+
+    async def _pids(self, node: str, process: str | None) -> dict[str, int]:
+        return {info.name: info.pid for info in await self.world.processes(node) if process in (None, info.name)}
+
+    async def _kill(self, node: str, processes: Collection[str]) -> None:
+        for process in processes:
+            with suppress(LookupError):  # it has exited meanwhile
+                await self.world.signal(node, "kill", process=process)
 
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         """Signal one process of a node, or all of them. See `World.signal`."""
@@ -117,8 +140,48 @@ class Cluster:
         await trio.sleep(self.plan.topology.timings.container_backoff)
         running = {process.name for process in await self.world.processes(node)}
         if node not in self._off and spec.process not in running:
-            with suppress(ValueError):  # another boot has started it meanwhile
+            with suppress(ValueError):  # a fault keeps it down, or another boot has started it meanwhile
                 await self.world.boot(node, spec.process, spec.program, spec.config)
+
+    # --- holds
+
+    async def hold(self, kind: HoldKind, node: str, process: str | None) -> None:
+        """Place a hold on a process, or with None on a node. The caller then signals the processes that run."""
+        self._holds[node] = self._holds[node].added(kind, process)
+        await self.world.set_holds(node, self._holds[node])
+
+    async def release(self, kind: HoldKind, node: str, process: str | None) -> Evidence:
+        """Release one hold. Resume or boot what no other hold covers. The kubelet starts its containers itself."""
+        self._holds[node] = self._holds[node].released(kind, process)
+        await self.world.set_holds(node, self._holds[node])
+        if self._holds[node].keep(kind, process):
+            return {"still": f"{kind} by another fault"}
+        if kind == "paused":
+            try:
+                return await self.world.signal(node, "resume", process=process)
+            except LookupError:
+                return {"still": "down"}
+        return await self._start_first(node) if process in (None, self.plan.nodes[node].process) else {}
+
+    async def _start_first(self, node: str) -> Evidence:
+        """Start the first process of a node, unless it runs or is held down."""
+        name = self.plan.nodes[node].process
+        try:
+            started = await self.boot(node)
+        except ValueError:
+            if self._holds[node].keep("down", name):
+                return {"still": "down by another fault"}
+            running = await self._pids(node, name)
+            if not running:
+                raise
+            self._off.discard(node)
+            return {"booted": running}
+        return {"booted": {started.name: started.pid}}
+
+    def is_held(self, node: str, process: str | None) -> bool:
+        """Report whether a hold keeps a process from starting to run: its own, or one on the kubelet that starts it."""
+        names = (process, self.plan.nodes[node].process)
+        return any(self._holds[node].keep(kind, name) for kind in ("paused", "down") for name in names)
 
     # --- readiness
 

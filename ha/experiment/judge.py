@@ -27,9 +27,9 @@ from ha.experiment.environment import machine, versions
 from ha.experiment.invariants import invariants
 from ha.experiment.recording import Recording
 from ha.experiment.run import Observed, Underway
-from ha.history import AVAILABILITY_ONLY, ComponentExit, Event, FaultEvent, Operation
+from ha.history import AVAILABILITY_ONLY, ComponentExit, Event, FaultEvent, Operation, ProcessRestart
 from ha.history.columns import Columns
-from ha.history.result import Checks, Claim, FaultRecord, Result, Run, ShownOperation
+from ha.history.result import Checks, Claim, FaultRecord, Restart, Result, Run, ShownOperation
 from ha.spec import Checker, Conviction, Scenario
 from ha.spec.durations import format_duration
 
@@ -248,13 +248,17 @@ def fault_records(events: Sequence[Event]) -> list[FaultRecord]:
     """
     injected = {e.index: e for e in events if isinstance(e, FaultEvent) and e.action == "inject"}
     undone = [e for e in events if isinstance(e, FaultEvent) and e.action == "undo"]
+    restarts: dict[int, list[Restart]] = {}
+    for event in events:
+        if isinstance(event, ProcessRestart):
+            restarts.setdefault(event.index, []).append(Restart(event.process, event.after_s, event.by))
     return [
-        _fault_record(inject, [undo for undo in undone if undo.index == index])
+        _fault_record(inject, [undo for undo in undone if undo.index == index], restarts.get(index, []))
         for index, inject in sorted(injected.items())
     ]
 
 
-def _fault_record(inject: FaultEvent, undone: Sequence[FaultEvent]) -> FaultRecord:
+def _fault_record(inject: FaultEvent, undone: Sequence[FaultEvent], restarts: list[Restart]) -> FaultRecord:
     return FaultRecord(
         index=inject.index,
         fault=inject.fault,
@@ -269,6 +273,7 @@ def _fault_record(inject: FaultEvent, undone: Sequence[FaultEvent]) -> FaultReco
         evidence=inject.evidence,
         undo_evidence={what: seen for undo in undone for what, seen in undo.evidence.items()},
         error=next((event.error for event in (inject, *undone) if event.error), None),
+        restarts=restarts,
     )
 
 

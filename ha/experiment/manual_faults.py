@@ -1,8 +1,9 @@
 """Injects faults by hand into a cluster that stays up: for ``ha chaos`` and the live view.
 
 ``ha chaos`` opens a connection for each fault. It sends one line: the token, a space, and the `Fault` in JSON. It
-receives one `FaultEvent` for the injection and one for the undoing, one line each. When it closes its side, the fault
-is undone: so no fault outlives the command that injected it.
+receives one line for each event: the injection, the restart of each killed process, and the undo. When it closes its
+side, the fault is undone: so no fault outlives the command that injected it. A crash of single processes ends as soon
+as all of them run again.
 
 The listener refuses other users. The token also keeps out Pods, which run as the owner of the cluster.
 """
@@ -12,21 +13,24 @@ from __future__ import annotations
 from collections.abc import Callable
 from hmac import compare_digest
 from math import inf
+from typing import TypeAlias
 
 import msgspec
 import trio
 
 from ha.chaos import Injector
+from ha.chaos.injector import has_seen
 from ha.cluster.cluster import Cluster
 from ha.cluster.view import View
-from ha.history import Event, FaultEvent
+from ha.history import Event, FaultEvent, ProcessRestart
 from ha.spec import Fault
-from ha.spec.faults import INSTANT
+from ha.spec.faults import INSTANT, is_crash
 from ha.world import Host, Listener, Random, Stream
 
 PORT = 7070
 """On the address of the process that keeps the cluster."""
 _MAX_LINE_BYTES = 1 << 20
+_Progress: TypeAlias = FaultEvent | ProcessRestart
 
 
 class ManualFault(msgspec.Struct, frozen=True, kw_only=True):
@@ -57,21 +61,35 @@ class ManualFaults:
         self._host = host
         self._now_s = now_s
 
-    async def run(self, fault: Fault, emit: Callable[[FaultEvent], None] = lambda _: None) -> None:
-        """Inject a fault and wait until it is undone. A cancellation undoes it. `emit` receives its events."""
+    async def run(
+        self,
+        fault: Fault,
+        emit: Callable[[FaultEvent], None] = lambda _: None,
+        on_restart: Callable[[ProcessRestart], None] = lambda _: None,
+    ) -> None:
+        """Inject a fault and wait until it is undone. A cancellation undoes it. The callbacks receive its events."""
         index = len(self.injected)
         manual = ManualFault(fault=fault, scope=trio.CancelScope())
         self.injected.append(manual)
         self.injected_at = trio.current_time()
         self._announce_change()
+        crashed: set[str] = set()
 
         def record(event: Event) -> None:
-            assert isinstance(event, FaultEvent), event
+            assert isinstance(event, _Progress), event
             numbered = msgspec.structs.replace(event, index=index)
             self._announce_change()
             self.on_event(numbered)
-            emit(numbered)
-            if event.action == "undo" or fault.fault in INSTANT or not event.nodes:
+            if isinstance(numbered, ProcessRestart):
+                on_restart(numbered)
+                crashed.remove(numbered.process)
+            else:
+                emit(numbered)
+                if numbered.action == "undo" or fault.fault in INSTANT or not numbered.nodes:
+                    manual.scope.cancel()
+                else:
+                    crashed.update(one for one in numbered.processes if has_seen(numbered.evidence, one, "exited"))
+            if is_crash(fault) and not crashed:
                 manual.scope.cancel()
 
         random = Random(self._host.random.getrandbits(64))
@@ -104,13 +122,13 @@ class ManualFaults:
             except (msgspec.MsgspecError, trio.BrokenResourceError) as error:
                 self._host.log("invalid fault", error=str(error))
                 return
-            to_send, events = trio.open_memory_channel[FaultEvent](16)
+            to_send, events = trio.open_memory_channel[_Progress](inf)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._send, events, stream)
                 async with trio.open_nursery() as running:
                     running.start_soon(self._cancel_at_end, stream, running.cancel_scope)
                     with to_send:
-                        await self.run(fault, to_send.send_nowait)
+                        await self.run(fault, to_send.send_nowait, to_send.send_nowait)
                     running.cancel_scope.cancel()
 
     async def _cancel_at_end(self, stream: Stream, scope: trio.CancelScope) -> None:
@@ -122,7 +140,7 @@ class ManualFaults:
             self._host.log("client of a manual fault disconnected")
         scope.cancel()
 
-    async def _send(self, events: trio.MemoryReceiveChannel[FaultEvent], stream: Stream) -> None:
+    async def _send(self, events: trio.MemoryReceiveChannel[_Progress], stream: Stream) -> None:
         try:
             async for event in events:
                 await stream.send_all(msgspec.json.encode(event) + b"\n")

@@ -34,6 +34,7 @@ __all__ = [
     "PhaseEvent",
     "PodChange",
     "PodsRunning",
+    "ProcessRestart",
     "ReadyChange",
     "Revision",
     "StaleConnections",
@@ -126,6 +127,19 @@ class FaultEvent(_Event, frozen=True, tag="fault"):
     attested: bool = False
     evidence: dict[str, object] = {}
     error: str | None = None
+
+
+class ProcessRestart(_Event, frozen=True, tag="restart"):
+    """A single process that a fault has killed began to run again."""
+
+    index: int
+    """That of the fault."""
+    process: str
+    """``node/process``."""
+    after_s: float
+    """Since the injection."""
+    by: str
+    """``kubelet`` or ``init system``."""
 
 
 class MemberSample(_Event, frozen=True, tag="member"):
@@ -307,6 +321,7 @@ class PodRun(_Event, frozen=True, tag="pod-run"):
 Event: TypeAlias = (
     PhaseEvent
     | FaultEvent
+    | ProcessRestart
     | MemberSample
     | BackendChange
     | LeaseChange

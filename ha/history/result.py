@@ -166,6 +166,17 @@ class Checks(msgspec.Struct, frozen=True, kw_only=True):
     """The few operations that no order explains, if the history is not linearizable."""
 
 
+class Restart(msgspec.Struct, frozen=True):
+    """A single process that a fault has killed began to run again."""
+
+    process: str
+    """``node/process``."""
+    after_s: float
+    """Since the injection."""
+    by: str
+    """``kubelet`` or ``init system``."""
+
+
 class FaultRecord(msgspec.Struct, frozen=True, kw_only=True):
     """One occurrence of a fault. It is attested if there is evidence for its effect and for its end."""
 
@@ -184,6 +195,8 @@ class FaultRecord(msgspec.Struct, frozen=True, kw_only=True):
     evidence: dict[str, object] = {}
     undo_evidence: dict[str, object] = {}
     error: str | None = None
+    restarts: list[Restart] = []
+    """Of the single processes that it killed. One that stayed down until all faults were undone may be missing."""
 
 
 class Claim(msgspec.Struct, frozen=True, kw_only=True):

@@ -44,9 +44,13 @@ _INSIDE_ONLY = "works only inside our own programs"
 
 FAULT_KINDS: dict[FaultName, FaultKind] = {
     "kill": FaultKind(
-        "SIGKILL to every process of a node, or to one. In sim, a killed node also loses its unsynced data",
-        "the exits of all processes",
+        "SIGKILL. A node stays down, and in sim loses its unsynced data. One process crashes and is restarted",
+        "the exits of all processes; the time until a single process is restarted",
         optional=("jitter",),
+    ),
+    "stop": FaultKind(
+        "SIGTERM, and SIGKILL after a second. The process or node stays down, as after `systemctl stop`",
+        "the exits of all processes, and the new process",
     ),
     "pause": FaultKind(
         "SIGSTOP to every process of a node, or to one; SIGCONT undoes it",
@@ -153,13 +157,28 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     ),
 }
 INSTANT: tuple[FaultName, ...] = tuple(name for name, kind in FAULT_KINDS.items() if kind.instant)
-OF_PROCESSES: tuple[FaultName, ...] = ("kill", "pause", "restart", "wipe-disk")
-"""Faults that act on processes from outside. They do not add up: undoing one also undoes another on the same node."""
+OF_PROCESSES: tuple[FaultName, ...] = ("kill", "stop", "pause", "restart", "wipe-disk")
+"""Faults that act on processes from outside."""
 MOMENTS: Mapping[MomentName, LogLine] = {
     "election": LogLine(process="etcd", log="became candidate at term"),
     "snapshot-sent": LogLine(process="etcd", log="sending database snapshot"),
 }
 """What a member logs at each moment. The real etcd and our own members use the same words."""
+
+
+def is_crash(fault: Fault) -> bool:
+    """Report whether a fault kills single processes, which are restarted whatever its `for` is."""
+    return fault.fault in ("kill", "wipe-disk") and fault.target.component is not None
+
+
+def crash_hint(fault: Fault) -> str:
+    """Explain that `for` does not keep a crashed process down."""
+    component = fault.target.component
+    by = "init system" if component in ("kubelet", "load-balancer") else "kubelet"
+    return (
+        f"{fault.fault} of one process is a crash: the {by} restarts {component} without waiting for the end of 'for'. "
+        "The fault 'stop' keeps it down"
+    )
 
 
 def check_fields(fault: Fault, path: str, report: Report) -> None:

@@ -442,6 +442,15 @@ def advice(scenario: Scenario) -> list[str]:
     return notes
 
 
+def hints(experiment: Experiment) -> list[str]:
+    """Return notes on faults that may not do what their author expects."""
+    return [
+        f"faults[{i}]: {faults.crash_hint(fault)}"
+        for i, fault in enumerate(experiment.faults)
+        if faults.is_crash(fault) and fault.for_s is not None
+    ]
+
+
 def wiped_majority(shape: Topology, fault: Fault) -> str | None:
     """Return what a fault does that wipes the disks of a majority, as the predicate of a sentence."""
     members = shape.count(shape.etcd_role)

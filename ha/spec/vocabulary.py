@@ -42,6 +42,7 @@ TimingsName: TypeAlias = Literal[TimingsPreset, "explicit"]
 
 FaultName: TypeAlias = Literal[
     "kill",
+    "stop",
     "pause",
     "restart",
     "partition",

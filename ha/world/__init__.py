@@ -44,6 +44,7 @@ from ha.world.disturbances import (
     SlowDisk,
     TornWrite,
 )
+from ha.world.holds import HoldKind, Holds
 from ha.world.network import Address, CopyResult, Dialler, Listener, Network, Stream, with_tls
 from ha.world.tls import Authority, Credentials, Identity, url
 
@@ -69,6 +70,8 @@ __all__ = [
     "Disturbance",
     "Evidence",
     "File",
+    "HoldKind",
+    "Holds",
     "Host",
     "Identity",
     "Link",
@@ -258,8 +261,13 @@ class Processes(Protocol):
         decoded into the type that the program's ``serve`` annotates. `address` is an address of `Host.subnet` that the
         process uses instead of the node's; several processes may share one.
 
-        Raises ValueError when the name is taken, the program does not exist, or the address is not in the subnet.
+        Raises ValueError when the name is taken or held down, the program does not exist, or the address is not in the
+        subnet.
         """
+        ...
+
+    def is_held_down(self, name: str) -> bool:
+        """Report whether a fault keeps the process of this name from starting. See `ha.world.holds`."""
         ...
 
     async def list(self) -> list[ProcessInfo]:
@@ -431,9 +439,17 @@ class World(Protocol):
     async def boot(self, node: str, name: str, program: str, config: bytes) -> ProcessInfo:
         """Start a process from outside, as the init system of a node does. This boots a node that is down.
 
-        Raises LookupError for an unknown node. Raises ValueError when the name is taken, the program does not exist,
-        or a killed node still has running processes.
+        Raises LookupError for an unknown node. Raises ValueError when the name is taken or held down, the program does
+        not exist, or a killed node still has running processes.
         """
+        ...
+
+    async def set_holds(self, node: str, holds: Holds) -> None:
+        """Replace the holds on a node. Sends no signal. Calls take effect in their order."""
+        ...
+
+    async def wait_started(self, node: str, process: str) -> ProcessInfo:
+        """Wait until a process of this name has begun to run its program."""
         ...
 
     async def processes(self, node: str) -> list[ProcessInfo]:
@@ -450,6 +466,8 @@ class World(Protocol):
 
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         """Signal one process of a node, or all of them at once, and wait until the effect was observed.
+
+        `resume` skips the processes that a hold keeps paused.
 
         Raises LookupError when no such process is running. Raises NotAttestedError when there was no effect within
         ten seconds (in a simulation: one second).

@@ -23,8 +23,8 @@ async def inject(world: SimWorld, fault: Fault) -> list[FaultEvent]:
     events: list[FaultEvent] = []
 
     def emit(event: Event) -> None:
-        assert isinstance(event, FaultEvent)
-        events.append(event)
+        if isinstance(event, FaultEvent):
+            events.append(event)
 
     async with world.client("test") as host, trio.open_nursery() as nursery:
         await nursery.start(cluster.supervise)

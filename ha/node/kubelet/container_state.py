@@ -38,6 +38,10 @@ class RestartBackoff:
     _restarts: int = 0
     _last_id: str = ""
 
+    def reset(self, container_id: str) -> None:
+        """Start over after an attempt that was stopped on purpose, as for a new manifest."""
+        self.delay_s, self._restarts, self._last_id = 0.0, 0, container_id
+
     def record_exit(self, container_id: str, ran_s: float) -> bool:
         """Update the delay after an attempt that ran for `ran_s`. Return False if the attempt was already recorded."""
         if container_id == self._last_id:

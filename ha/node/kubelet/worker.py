@@ -70,6 +70,8 @@ _CONTAINER = "ha.node.container:serve"
 _TOKEN_CHECK_S = 30.0
 _START_RETRY_S = 1.0
 """Minimum delay before a container that failed to start is tried again."""
+_HELD_RETRY_S = 0.02
+"""The same for a container that a fault keeps down."""
 
 
 class PodWorker:
@@ -267,6 +269,8 @@ class PodWorker:
             state.message = self._inputs().read_message(container, current)
             if not should_restart(self.pod, current):
                 return float("inf")
+            if self._host.processes.is_held_down(current.process):
+                state.backoff.reset(current.id)
             if state.backoff.record_exit(current.id, current.finished_s - current.started_s) and state.backoff.delay_s:
                 self._warn("BackOff", f"Back-off restarting failed container {container['name']}")
             due_s = max(due_s, current.finished_s + state.backoff.delay_s)
@@ -296,6 +300,10 @@ class PodWorker:
             return self._start_failed(state, reason, str(error))
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             return self._start_failed(state, "CreateContainerConfigError", f"malformed container: {error!r}")
+        if self._host.processes.is_held_down(process):
+            state.start_error = ("Stopped", "a fault keeps this container down")
+            state.retry_at_s = trio.current_time() + _HELD_RETRY_S
+            return False
         try:
             started = await self._runtime.run_container(
                 self.uid, ContainerConfig(container["name"], attempt, process, program, config)

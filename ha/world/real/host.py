@@ -148,6 +148,9 @@ class NodeProcesses:
         labels = dict(labels or {})
         return await self._zygote.start(self._node, name, program, config, labels, address=address, boot=False)
 
+    def is_held_down(self, name: str) -> bool:
+        return self._zygote.holds.keep("down", name)
+
     async def list(self) -> list[ProcessInfo]:
         return await self._zygote.list(self._node)
 
@@ -213,6 +216,9 @@ class NoProcesses:
         address: str | None = None,  # noqa: ARG002
     ) -> ProcessInfo:
         raise ValueError(f"cannot start {name!r}: a client is no node")
+
+    def is_held_down(self, name: str) -> bool:  # noqa: ARG002  (required by the protocol)
+        return False
 
     async def list(self) -> list[ProcessInfo]:
         return []

@@ -36,6 +36,7 @@ from ha.world import (
     Credentials,
     Disturbance,
     Evidence,
+    Holds,
     Host,
     Identity,
     Link,
@@ -58,6 +59,7 @@ from ha.world.real.zygote.process import ZygoteProcess
 _SIGNAL_S = 10.0
 """How long a signal may take. A terminated program first cleans up, and no signal interrupts a sync of the disk."""
 _CLOSE_S = 2.0
+_START_POLL_S = 0.01
 
 
 class RealWorld:
@@ -73,6 +75,7 @@ class RealWorld:
         self._pki = self._directory / "pki"
         self._zygote = ZygoteClient(process.socket)
         self._disturbances = Disturbances(self._zygote, setup.nodes, self._directory / "disks", setup.seed)
+        self._holds: dict[str, Holds] = {}
         self._closing: trio.Event | None = None
 
     def address(self, node: str) -> str:
@@ -114,6 +117,17 @@ class RealWorld:
 
     async def boot(self, node: str, name: str, program: str, config: bytes) -> ProcessInfo:
         return await self._zygote.start(node, name, program, config, {}, boot=True)
+
+    async def set_holds(self, node: str, holds: Holds) -> None:
+        self._holds[node] = holds
+        await self._zygote.set_holds(node, holds)
+
+    async def wait_started(self, node: str, process: str) -> ProcessInfo:
+        while True:
+            found = [info for info in await self.processes(node) if info.name == process]
+            if found and not self._holds.get(node, Holds()).keep("paused", process):
+                return found[0]
+            await trio.sleep(_START_POLL_S)
 
     async def processes(self, node: str) -> list[ProcessInfo]:
         return await self._zygote.list(node)

@@ -118,6 +118,9 @@ class SimProcesses:
         self._check_attached()
         return self._world.start_process(self._host.node, name, program, config, labels or {}, address=address)
 
+    def is_held_down(self, name: str) -> bool:
+        return self._world.holds(self._host.node).keep("down", name)
+
     async def list(self) -> list[ProcessInfo]:
         await trio.lowlevel.checkpoint()
         return self._world.running(self._host.node)

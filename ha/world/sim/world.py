@@ -29,6 +29,7 @@ from ha.world import (
     Credentials,
     Disturbance,
     Evidence,
+    Holds,
     Host,
     Link,
     NotAttestedError,
@@ -71,6 +72,7 @@ class _Process:
         self.scope = trio.CancelScope()
         self.ended = trio.Event()
         self.is_killed = False
+        self.is_starting = False
 
 
 class _Imposed(NamedTuple):
@@ -108,6 +110,8 @@ class SimWorld:
         self._watchers: list[trio.MemorySendChannel[tuple[str, ProcessExit]]] = []
         self._log_watch = LogWatch()
         self._imposed: list[_Imposed] = []
+        self._holds: dict[str, Holds] = {}
+        self._starts = trio.lowlevel.ParkingLot()
         self._gate = Gate()
         self._last_pid = 100
         self._nursery: trio.Nursery | None = None
@@ -209,6 +213,18 @@ class SimWorld:
         await trio.lowlevel.checkpoint()
         return self.start_process(node, name, program, config, {})
 
+    async def set_holds(self, node: str, holds: Holds) -> None:
+        self._holds[node] = holds
+
+    def holds(self, node: str) -> Holds:
+        return self._holds.get(node) or Holds()
+
+    async def wait_started(self, node: str, process: str) -> ProcessInfo:
+        await trio.lowlevel.checkpoint()
+        while (found := self._processes.get((node, process))) is None or found.is_starting:
+            await self._starts.park()
+        return found.info
+
     async def processes(self, node: str) -> list[ProcessInfo]:
         await trio.lowlevel.checkpoint()
         return self.running(node)
@@ -247,11 +263,14 @@ class SimWorld:
         serve = self.resolve(program)
         body = msgspec.json.decode(config or b"{}", type=typing.get_type_hints(serve).get("config", object))
         process = self.new_process(node, name, program, labels, address)
+        process.is_starting = True
 
         start_s = self.random(f"start/{node}/{name}/{self._incarnations[node, name]}").uniform(*self._start_s)
 
         async def start() -> None:
             await trio.sleep(start_s)
+            process.is_starting = False
+            self._starts.unpark_all()
             await serve(process.host, body, task_status=trio.TASK_STATUS_IGNORED)
 
         async def main() -> None:
@@ -273,9 +292,11 @@ class SimWorld:
     def new_process(
         self, node: str, name: str, program: str, labels: Mapping[str, str], address: str | None = None
     ) -> _Process:
-        """Add a process to the table, and power on its node. Raises ValueError when the name is taken."""
+        """Add a process to the table, and power on its node. Raises ValueError when it may not start."""
         if (node, name) in self._processes:
             raise ValueError(f"{name!r} runs already on {node}")
+        if self.holds(node).keep("down", name):
+            raise ValueError(f"a fault keeps {name!r} down on {node}")
         self.wire.unsilence(self.address(node))
         for host in self._without_power.pop(node, []):
             host.net.reset_lost()
@@ -283,6 +304,8 @@ class SimWorld:
         info = ProcessInfo(name=name, pid=self._last_pid, program=program, labels=dict(labels))
         process = self._processes[node, name] = _Process(info, self.new_host(node, name, address))
         self._trace(f"start {node}/{name}")
+        if self.holds(node).keep("paused", name):
+            self._gate.close(process)
         return process
 
     async def _run(self, process: _Process, program: Callable[[], Awaitable[None]]) -> None:
@@ -333,6 +356,8 @@ class SimWorld:
             what = "no process" if process is None else f"no process {process!r}"
             raise LookupError(f"{what} runs on {node}")
         self._trace(f"{signal} {node}/{process or '*'}")
+        if signal == "resume":
+            targets = [target for target in targets if not self.holds(node).keep("paused", target.info.name)]
         if signal == "kill" and process is None:
             self._cut_power(node, targets)
             return targets

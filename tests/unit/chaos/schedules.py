@@ -13,6 +13,7 @@ SCHEDULES: dict[str, Fault] = {
     fault.fault: fault
     for fault in (
         Fault(fault="kill", target=ONE, at_s=1, for_s=2),
+        Fault(fault="stop", target=ETCD, at_s=1, for_s=2),
         Fault(fault="pause", target=ONE, at_s=1, for_s=2),
         Fault(fault="restart", target=ONE, at_s=1),
         Fault(fault="partition", target=ONE, source=Target(select="etcd-leader"), direction="inbound", at_s=1, for_s=2),

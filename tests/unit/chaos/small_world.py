@@ -8,7 +8,7 @@ from typing import Literal
 
 import trio
 
-from ha.world import Evidence, Host, NotAttestedError, ProcessExit, ProcessInfo, Signal
+from ha.world import Evidence, Holds, Host, NotAttestedError, ProcessExit, ProcessInfo, Signal
 
 
 class SmallWorld:
@@ -46,6 +46,14 @@ class SmallWorld:
                 self._pid += 1
                 self.tables[node][process] = ProcessInfo(process, self._pid, program)
         return self.tables[node][name]
+
+    async def set_holds(self, node: str, holds: Holds) -> None:
+        """Ignored: ``tests/simulation/test_overlaps.py`` covers holds."""
+
+    async def wait_started(self, node: str, process: str) -> ProcessInfo:
+        while process not in self.tables[node]:
+            await trio.sleep(0.01)
+        return self.tables[node][process]
 
     async def processes(self, node: str) -> list[ProcessInfo]:
         await trio.lowlevel.checkpoint()

@@ -70,8 +70,8 @@ class Bench:
         await self.injector.run(faults, load_s=load_s, afterwards=afterwards)
 
     def _emit(self, event: Event) -> None:
-        assert isinstance(event, FaultEvent)
-        self.events.append(event)
+        if isinstance(event, FaultEvent):
+            self.events.append(event)
 
     def summary(self) -> list[tuple[str, str, list[str], bool]]:
         return [(e.action, e.fault, e.processes or e.nodes, e.attested) for e in self.events]
@@ -204,7 +204,9 @@ async def test_a_fault_without_effect_is_not_attested(autojump_clock: trio.abc.C
 
 async def test_a_target_that_does_not_run_is_not_attested(autojump_clock: trio.abc.Clock) -> None:
     bench = Bench()
-    await bench.run(fault("kill", "worker-1", component="kubelet", at_s=1), fault("pause", "worker-1", at_s=1.5))
+    await bench.run(
+        fault("kill", "worker-1", component="kubelet", at_s=1), fault("kill", "worker-1", component="kubelet", at_s=1.5)
+    )
     assert [event.attested for event in bench.events if event.action == "inject"] == [True, False]
 
 

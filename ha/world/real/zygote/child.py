@@ -67,6 +67,8 @@ class ChildSpec:
     shared: SharedMemory
     active: Sequence[ActiveDisturbance]
     clocks: Mapping[str, ClockError]
+    is_paused: bool = False
+    """Whether it stops itself before it runs its program."""
 
     def random_seed(self, purpose: str) -> str:
         return f"{self.setup.seed}/{self.node}/{self.name}/{self.incarnation}/{purpose}"
@@ -79,6 +81,8 @@ def run_child(spec: ChildSpec) -> NoReturn:
         die_with_parent(spec.zygote_pid)
         os.setpgid(0, spec.process_group)  # the zygote does the same, since either may come first
         _reset_process(spec)
+        if spec.is_paused:
+            os.kill(os.getpid(), signal.SIGSTOP)
         code = trio.run(_main, spec)
     except BaseException:  # noqa: BLE001  (the process ends here, whatever it was)
         traceback.print_exc()

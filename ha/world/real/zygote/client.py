@@ -19,7 +19,7 @@ from typing import Any, Generic, TypeVar
 import msgspec
 import trio
 
-from ha.world import Link, NotAttestedError, ProcessInfo, Signal
+from ha.world import Holds, Link, NotAttestedError, ProcessInfo, Signal
 from ha.world.real.zygote import protocol
 
 T = TypeVar("T")
@@ -90,6 +90,8 @@ class ZygoteClient:
         """Why the connection ended, if this side did not close it."""
         self.ready: protocol.Ready | protocol.Failed | None = None
         self._ready = trio.Event()
+        self.holds = Holds()
+        """The holds on the node of this process."""
 
     async def run(self) -> str:
         """Receive until the connection ends. Returns the reason."""
@@ -109,6 +111,8 @@ class ZygoteClient:
                 if isinstance(message, protocol.SetDisturbances):
                     assert self._set_disturbances is not None, "the supervisor cannot be disturbed"
                     await self.send(self._set_disturbances(message))
+                elif isinstance(message, protocol.SetHolds):
+                    self.holds = message.holds
                 else:
                     self._handle(message)
         return "the zygote closed the connection"
@@ -187,6 +191,10 @@ class ZygoteClient:
         reply = await self._request(protocol.SendSignal(0, node, name, signal, observe))
         assert isinstance(reply, protocol.SignalSent), reply
         return reply.evidence
+
+    async def set_holds(self, node: str, holds: Holds) -> None:
+        """See `ha.world.World.set_holds`."""
+        await self._request(protocol.SetHolds(0, node, holds))
 
     async def set_disturbances(
         self,

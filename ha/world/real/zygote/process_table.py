@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from ha.world import ProcessInfo
+from ha.world import Holds, ProcessInfo
 
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,200}")
 
@@ -30,6 +30,7 @@ class Node:
     processes: dict[str, ProcessInfo] = field(default_factory=dict)
     incarnations: dict[str, int] = field(default_factory=dict)
     """How often a process of each name has started."""
+    holds: Holds = field(default_factory=Holds)
 
     def listing(self) -> list[ProcessInfo]:
         """All processes, sorted by name."""
@@ -67,6 +68,8 @@ class ProcessTable:
             raise ValueError(f"not a process name: {name!r}")
         if name in node.processes:
             raise ValueError(f"{name!r} runs on node {node.name} already")
+        if node.holds.keep("down", name):
+            raise ValueError(f"a fault keeps {name!r} down on node {node.name}")
         if not node.is_up and not boot:
             raise ValueError(f"node {node.name} is down")
         if not node.is_up and node.processes:

@@ -9,6 +9,7 @@ request.
 
 The supervisor changes disturbances with `SetDisturbances`. The zygote forwards it to every process of the named nodes.
 Each answers with `DisturbancesSet`. The supervisor gets all answers together, as `AllDisturbancesSet`.
+It also forwards `SetHolds` to the processes of its node, which do not answer.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Generic, Literal, TypeAlias, TypeVar
 
 import msgspec
 
-from ha.world import Disturbance, Link, ProcessExit, ProcessInfo, Signal
+from ha.world import Disturbance, Holds, Link, ProcessExit, ProcessInfo, Signal
 
 _MAX_FRAME_BYTES = 64 << 20
 
@@ -64,6 +65,14 @@ class SendSignal(msgspec.Struct, frozen=True, tag=True):
     name: str | None
     signal: Signal
     observe: bool
+
+
+class SetHolds(msgspec.Struct, frozen=True, tag=True):
+    """Replace the holds on a node. Only from the supervisor."""
+
+    id: int
+    node: str
+    holds: Holds
 
 
 class Close(msgspec.Struct, frozen=True, tag=True):
@@ -115,7 +124,7 @@ class DisturbancesSet(msgspec.Struct, frozen=True, tag=True):
     clock_offset_s: float
 
 
-Request: TypeAlias = Start | List | SendSignal | SetDisturbances | DisturbancesSet | Close
+Request: TypeAlias = Start | List | SendSignal | SetHolds | SetDisturbances | DisturbancesSet | Close
 
 
 class Ready(msgspec.Struct, frozen=True, tag=True):
@@ -141,6 +150,12 @@ class SignalSent(msgspec.Struct, frozen=True, tag=True):
 
     id: int
     evidence: dict[str, object]
+
+
+class HoldsSet(msgspec.Struct, frozen=True, tag=True):
+    """Answers `SetHolds`."""
+
+    id: int
 
 
 class AllDisturbancesSet(msgspec.Struct, frozen=True, tag=True):
@@ -180,8 +195,8 @@ class Exited(msgspec.Struct, frozen=True, tag=True):
     exit: ProcessExit
 
 
-Reply: TypeAlias = Started | Listed | SignalSent | AllDisturbancesSet | Closing | Failed
-Message: TypeAlias = Ready | Reply | Exited | SetDisturbances
+Reply: TypeAlias = Started | Listed | SignalSent | HoldsSet | AllDisturbancesSet | Closing | Failed
+Message: TypeAlias = Ready | Reply | Exited | SetDisturbances | SetHolds
 
 T = TypeVar("T")
 

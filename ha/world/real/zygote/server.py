@@ -28,7 +28,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import NoReturn
 
-from ha.world import SIGNALS, ProcessExit, ProcessInfo, external_source
+from ha.world import SIGNALS, ProcessExit, ProcessInfo, Signal, external_source
 from ha.world.real import tls
 from ha.world.real.host import Log, open_log
 from ha.world.real.lifeline import adopt_orphans, set_process_title
@@ -144,6 +144,12 @@ class Zygote:
                 return protocol.Listed(request.id, self._node(connection, request.node).listing())
             case protocol.SendSignal():
                 return self._signal(connection, request)
+            case protocol.SetHolds() if connection is self._supervisor:
+                node = self._table.node(request.node)
+                node.holds = request.holds
+                for info in node.processes.values():
+                    self._connections[info.pid].send(request)
+                return protocol.HoldsSet(request.id)
             case protocol.SetDisturbances() if connection is self._supervisor:
                 self._set_disturbances(request)
             case protocol.DisturbancesSet():
@@ -190,6 +196,7 @@ class Zygote:
             shared=self._shared,
             active=self._active,
             clocks=self._clocks,
+            is_paused=node.holds.keep("paused", request.name),
         )
         try:
             pid = os.fork()
@@ -205,7 +212,12 @@ class Zygote:
         group = self._table.add(node, info)
         with suppress(PermissionError):  # it called execve already, and joined the group before that
             os.setpgid(pid, group)
-        self._connections[pid] = Connection(ours, node.name, self._selector)
+        child = self._connections[pid] = Connection(ours, node.name, self._selector)
+        if node.holds.entries:
+            child.send(protocol.SetHolds(0, node.name, node.holds))
+        if spec.is_paused:  # a SIGCONT before it has stopped itself would be lost
+            os.waitid(os.P_PID, pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+            child.pause()
         return info
 
     def _prepare_first_fork(self) -> None:
@@ -222,37 +234,46 @@ class Zygote:
         """Signal one process, or the process group of the node in one system call."""
         node = self._node(connection, request.node)
         targets = node.select(request.name)
-        number = SIGNALS[request.signal]
         is_whole_node = request.name is None
+        self._answer_signals()  # this signal may reverse the effect of an earlier one
+        if request.signal == "resume":
+            free = {name: info for name, info in targets.items() if not node.holds.keep("paused", name)}
+            if not free:
+                return protocol.SignalSent(request.id, {"signal": "SIGCONT", "running": {}})
+            targets, is_whole_node = free, is_whole_node and len(free) == len(targets)
         pending = PendingSignal(
             id=request.id,
             signal=request.signal,
             targets={name: info.pid for name, info in targets.items()},
             group=node.group if is_whole_node else None,
         )
-        if request.signal != "terminate":  # a container terminates its commands itself
+        self._send_signal(node, targets, request.signal, is_whole_node=is_whole_node)
+        if not request.observe:
+            return protocol.SignalSent(request.id, {})
+        self._signals.append((connection, pending))
+        return None
+
+    def _send_signal(self, node: Node, targets: dict[str, ProcessInfo], name: Signal, *, is_whole_node: bool) -> None:
+        number = SIGNALS[name]
+        if name != "terminate":  # a container terminates its commands itself
             for pid in [pid for info in targets.values() for pid in descendants(info.pid)]:
                 with suppress(ProcessLookupError):
                     os.kill(pid, number)
         if is_whole_node:
             assert node.group is not None, node
             os.killpg(node.group, number)
-            node.is_up = node.is_up and request.signal != "kill"
+            node.is_up = node.is_up and name != "kill"
         for info in targets.values():
             if not is_whole_node:
                 os.kill(info.pid, number)
             target = self._connections[info.pid]
-            match request.signal:
+            match name:
                 case "kill":
                     target.close()
                 case "pause":
                     target.pause()
                 case "resume":
                     target.resume()
-        if not request.observe:
-            return protocol.SignalSent(request.id, {})
-        self._signals.append((connection, pending))
-        return None
 
     def _reap(self) -> None:
         """Collect exited processes, and notify the supervisor and the other processes of their node."""

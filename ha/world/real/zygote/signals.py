@@ -34,7 +34,7 @@ class PendingSignal:
             return None if remaining else self._succeeded("exited", self.exited)
         if not remaining:
             message = f"{', '.join(self.targets)} exited before the {self.signal}"
-            return protocol.Failed(self.id, "not-attested", message)
+            return protocol.Failed(self.id, "lookup", message)
         should_stop = self.signal == "pause"
         if any(_is_stopped(pid) != should_stop for pid in remaining.values()):
             return None
