@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import errno
+import logging
 import select
 import sys
 import traceback
@@ -16,7 +17,7 @@ from pkgutil import resolve_name
 from ha.cli import errors
 from ha.cli.escaping import escape, escaping_streams
 from ha.cli.parser import parser
-from ha.spec.problems import SpecError
+from ha.spec.problems import NOTES, SpecError
 
 _COMMANDS = {
     "run": "ha.cli.run:run",
@@ -45,6 +46,11 @@ _MACHINE_ERRORS = frozenset(
 """System errors with a cause outside of ha, such as a full disk. They need a message, not a traceback."""
 
 
+class _NotePrinter(logging.Handler):
+    def emit(self, record: logging.LogRecord) -> None:
+        print(f"ha: note: {record.getMessage()}", file=sys.stderr)
+
+
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command. Returns the exit code."""
     _replace_closed_streams()
@@ -54,6 +60,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     words = " ".join(sys.argv[1:] if argv is None else argv)
     with nullcontext() if escape(words) == words else escaping_streams():  # argparse colours its own output
         arguments = commands.parse_args(argv)
+    NOTES.handlers = [_NotePrinter()]
     try:
         with escaping_streams():
             return _run(arguments)

@@ -28,6 +28,7 @@ from ha.cli.chaos import parse_fault
 from ha.cli.console import show
 from ha.cli.errors import CommandError
 from ha.cli.interrupts import is_interrupt
+from ha.cli.notes import scaling_note
 from ha.cli.parser import add_fault_arguments
 from ha.cli.replay_kubectl import run_kubectl
 from ha.cli.replay_raft import raft_logs
@@ -65,6 +66,8 @@ def replay(arguments: argparse.Namespace) -> int:
     loaded = load_scenario(arguments.file, arguments.chaos)
     spec = override(loaded.scenario, world="sim", seed=arguments.seed)
     check_overridden(spec, loaded)
+    for line in scaling_note(spec, loaded):
+        print(f"ha: note: {line}", file=sys.stderr)
     seed = spec.seed if spec.seed is not None else randbelow(2**31)
     if spec.seed is None:
         print(f"ha: note: --seed {seed} repeats this run", file=sys.stderr)

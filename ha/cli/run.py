@@ -16,6 +16,7 @@ from ha.cli import errors
 from ha.cli.console import show, show_summary
 from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
+from ha.cli.notes import digest_note, scaling_note
 from ha.experiment.programs import locate_programs
 from ha.history.result import Verdict
 from ha.report.finding import finding
@@ -30,7 +31,7 @@ from ha.spec.rules import advice
 def run(arguments: argparse.Namespace) -> int:
     loaded = load_scenario(arguments.file, arguments.chaos)
     spec = _with_options(loaded, arguments)
-    for line in advice(spec):
+    for line in [*scaling_note(spec, loaded), *advice(spec)]:
         print(f"ha: note: {line}", file=sys.stderr)
     first_seed = spec.seed if spec.seed is not None else randbelow(2**31)
     if arguments.repeat > 1:
@@ -38,6 +39,9 @@ def run(arguments: argparse.Namespace) -> int:
     from ha.cli.run_once import run_once  # noqa: PLC0415  (slow to import; bad input is reported first)
 
     done = run_once(spec, loaded.files, first_seed, arguments, arguments.out)
+    if spec == loaded.scenario and arguments.chaos is None:
+        for line in digest_note(loaded.given.path, done.result):
+            print(f"ha: note: {line}", file=sys.stderr)
     if arguments.json:
         show_json(done.result)
     else:

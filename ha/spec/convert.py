@@ -87,9 +87,8 @@ class _Converter:
     def _duration(self, node: Node, declared: inspect.Type, path: str) -> Value:
         type_ = unwrap(declared)
         assert isinstance(type_, inspect.FloatType)
-        text = node.value if isinstance(node, Scalar) else None
         try:
-            seconds = parse_duration(text if isinstance(text, str) else "")
+            seconds = parse_duration(node.text if isinstance(node, Scalar) else "")
         except ValueError:
             return self._wrong(node, declared, path)
         return seconds if is_within_limits(seconds, type_) else self._wrong(node, declared, path)
@@ -103,6 +102,9 @@ class _Converter:
 
     def _string(self, node: Node, type_: inspect.StrType, path: str) -> Value:
         value = node.value if isinstance(node, Scalar) else None
+        if isinstance(value, int | float) and not type_.pattern:
+            self._problems.report(path, f"found {node}; put the text in quotes")
+            return _INVALID
         if not isinstance(value, str) or len(value) > (type_.max_length or len(value)):
             return self._wrong(node, type_, path)
         if len(value) < (type_.min_length or 0) or (type_.pattern and not re.fullmatch(type_.pattern, value)):

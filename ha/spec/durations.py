@@ -1,7 +1,8 @@
 """Durations as Kubernetes and Go write them: ``300ms``, ``2s``, ``1m30s``, ``1.5h``.
 
-A bare number is rejected, because ``timeout: 5`` could mean seconds or milliseconds. Zero is ``0s``. As in Go, the
-order of the units does not matter.
+Spaces and the usual words for the units are accepted too: ``8 s``, ``1min 30s``, ``2 hours``. A bare number is
+rejected, because ``timeout: 5`` could mean seconds or milliseconds. Only zero needs no unit. As in Go, the order of
+the units does not matter.
 """
 
 from __future__ import annotations
@@ -10,9 +11,19 @@ import re
 
 EXAMPLES = "300ms, 2s or 1m30s"
 
-_UNITS_S = {"us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_PART = re.compile(r"([0-9]+(?:\.[0-9]+)?)(us|µs|ms|s|m|h)")
-PATTERN = r"-?(?:[0-9]+(?:\.[0-9]+)?(?:us|µs|ms|s|m|h))+"
+_SPELLINGS = {
+    1e-9: "ns",
+    1e-6: "us \N{MICRO SIGN}s \N{GREEK SMALL LETTER MU}s",
+    1e-3: "ms msec millisecond milliseconds",
+    1.0: "s sec secs second seconds",
+    60.0: "m min mins minute minutes",
+    3600.0: "h hr hrs hour hours",
+}
+_UNITS_S = {unit: seconds for seconds, units in _SPELLINGS.items() for unit in units.split()}
+_SPACES = "[ \N{NO-BREAK SPACE}]*"
+_NUMBER = r"[0-9]{1,15}(?:\.[0-9]+)?|\.[0-9]+"
+_PART = re.compile(f"({_NUMBER}){_SPACES}({'|'.join(sorted(_UNITS_S, key=len, reverse=True))})")
+PATTERN = f"(?:0|[-+]?{_PART.pattern}(?:{_SPACES}{_PART.pattern})*)"
 """Matches any duration, and nothing else."""
 _WHOLE = re.compile(PATTERN)
 

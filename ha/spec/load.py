@@ -1,8 +1,8 @@
 """Loads the files that users write.
 
-A file is parsed to a tree (`parse`), converted to structs (`convert`) and checked (`rules`). The files that it refers
-to are loaded as well, each of them once. So a Scenario with a bad topology is rejected before anything starts, and so
-is an Experiment with a target that one of its topologies does not have. All problems are raised together as one
+A file is parsed to a tree (`parse`), converted to structs (`convert`) and checked (`limits`, `rules`). Files that it
+refers to are loaded as well, each of them once. So a Scenario with a bad topology is rejected before anything starts,
+and so is an Experiment with a target that one of its topologies does not have. All problems are raised together as one
 `SpecError`.
 
 A `Document` keeps the lines of its fields. Flags may change a loaded scenario; its problems still point into the files.
@@ -21,6 +21,8 @@ from ha.spec import parse, rules
 from ha.spec.benchmarks import Benchmark
 from ha.spec.catalogue import resolve
 from ha.spec.convert import convert
+from ha.spec.foreign import own_document
+from ha.spec.limits import check_benchmark, check_totals
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
 from ha.spec.override import fit_timings, override_topology
@@ -30,7 +32,7 @@ from ha.spec.vocabulary import Engine, LoadBalancerEngine, TimingsName, TimingsP
 Spec: TypeAlias = Topology | Experiment | Scenario | Benchmark
 S = TypeVar("S", Topology, Experiment)
 
-API_VERSION = "ha/v1"
+API_VERSION = parse.API_VERSION
 _KINDS: Mapping[str, type[Spec]] = {
     "Topology": Topology,
     "Experiment": Experiment,
@@ -50,6 +52,8 @@ class Document:
     spec: Spec
     lines: Mapping[str, int]
     references: Mapping[str, Document]
+    inline_experiment: Experiment | None = None
+    """The experiment in a Scenario, with its times as they are written."""
 
     def part(self, field: str) -> Part:
         """Return where the topology or the experiment of a Scenario is written."""
@@ -65,6 +69,8 @@ class Part(NamedTuple):
     @property
     def spec(self) -> object:
         spec = self.document.spec
+        if self.field == "experiment":
+            return self.document.inline_experiment
         return spec if self.field == ROOT else getattr(spec, self.field)
 
     def problems(self) -> tuple[Problems, Report]:
@@ -87,6 +93,12 @@ class LoadedScenario:
         """The files that decide the scenario."""
         documents = (self.given, self.topology.document, self.experiment.document)
         return list(dict.fromkeys(document.path for document in documents))
+
+    def time_factor(self, spec: Scenario) -> float:
+        """Return by how much the times of `spec`, this scenario with any timings, differ from those of the file."""
+        written = self.experiment.spec
+        assert isinstance(written, Experiment)
+        return round(spec.experiment.duration_s / written.duration_s, 3)
 
 
 def load(path: Path | str) -> Spec:
@@ -165,6 +177,7 @@ def scenarios(document: Document) -> list[LoadedScenario]:
 
 def check_overridden(spec: Scenario, loaded: LoadedScenario) -> None:
     """Check `spec`, which is the scenario of `loaded` with other values from the command line. Raises SpecError."""
+    _check_scaled(spec, loaded)
     topology_problems, report = loaded.topology.problems()
     _check_topology(spec.topology, spec.world, report)
     experiment_problems, report = loaded.experiment.problems()
@@ -174,6 +187,13 @@ def check_overridden(spec: Scenario, loaded: LoadedScenario) -> None:
     found = [*topology_problems.found, *experiment_problems.found, *other_problems.found]
     if found:
         raise SpecError(found)
+
+
+def _check_scaled(spec: Scenario, loaded: LoadedScenario) -> None:
+    """Raise SpecError if slower timings make the run too large."""
+    problems, report = loaded.experiment.problems()
+    check_totals(spec.experiment, report, factor=loaded.time_factor(spec))
+    problems.raise_any()
 
 
 def _check_topology(shape: Topology, world: WorldName, report: Report) -> None:
@@ -223,7 +243,9 @@ def _combine(given: Document, topology: Part, experiment: Part) -> LoadedScenari
         spec = msgspec.structs.replace(
             spec, world=kept.world, seed=kept.seed, branches=kept.branches, mutant=kept.mutant
         )
-    return LoadedScenario(spec, given, topology, experiment)
+    loaded = LoadedScenario(spec, given, topology, experiment)
+    _check_scaled(spec, loaded)
+    return loaded
 
 
 def _default_experiment(shape: Topology) -> str:
@@ -270,10 +292,11 @@ class _FileLoader:
     def __init__(self, files: _Files, path: Path, chain: tuple[Path, ...]) -> None:
         self._files = files
         self._path = path
-        self._root = parse.parse(path)
+        self._root = own_document(path, parse.parse_all(path))
         self._chain = (*chain, path.resolve())
         self._problems = Problems(str(path), {ROOT: self._root.line})
         self._references: dict[str, Document] = {}
+        self._inline_experiment: Experiment | None = None
 
     def load(self) -> Document:
         spec: Spec | None = None
@@ -288,7 +311,10 @@ class _FileLoader:
                 spec = self._benchmark()
         self._problems.raise_any()
         assert spec is not None
-        return Document(self._path, spec, self._problems.lines, self._references)
+        document = Document(self._path, spec, self._problems.lines, self._references, self._inline_experiment)
+        if isinstance(spec, Scenario):
+            _check_scaled(spec, scenarios(document)[0])
+        return document
 
     def _kind(self) -> str | None:
         """Return the kind of the file, or the one that was probably meant."""
@@ -330,7 +356,7 @@ class _FileLoader:
 
     def _experiment(self) -> Experiment | None:
         experiment = convert(self._root, Experiment, self._problems, header=_HEADER)
-        if experiment is None:
+        if experiment is None or not self._is_within_limits(experiment, ROOT):
             return None
         rules.experiment(experiment, self._problems.lines, self._problems.report)
         report = self._problems.within(ROOT)
@@ -339,6 +365,12 @@ class _FileLoader:
             if shape is not None:
                 rules.combination(shape, experiment, report)
         return experiment
+
+    def _is_within_limits(self, experiment: Experiment, path: str) -> bool:
+        """Check the totals. This comes before the rules, which may list every injection of a fault."""
+        before = len(self._problems.found)
+        check_totals(experiment, self._problems.within(path))
+        return len(self._problems.found) == before
 
     def _scenario(self) -> Scenario | None:
         root = _with_own_topology(self._root)
@@ -353,6 +385,9 @@ class _FileLoader:
             shape = self._reference(file.topology, Topology, "topology")
         is_valid_topology = not self._problems.found
         if isinstance(file.experiment, Experiment):
+            if not self._is_within_limits(file.experiment, "experiment"):
+                return None
+            self._inline_experiment = file.experiment
             prefix = "experiment."
             present = {field.removeprefix(prefix) for field in self._problems.lines if field.startswith(prefix)}
             rules.experiment(file.experiment, present, self._problems.within("experiment"))
@@ -402,6 +437,8 @@ class _FileLoader:
         topologies = {name: override_topology(one, insecure=not spec.uses_tls) for name, one in topologies.items()}
         spec = msgspec.structs.replace(spec, topologies=topologies, experiments=experiments)
         spec.check(self._problems.lines, self._problems.report)
+        if not self._problems.found:
+            check_benchmark(spec, self._problems.report)
         return spec
 
     def _references_of(self, names: Mapping[str, str], cls: type[S]) -> dict[str, S]:

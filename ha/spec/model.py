@@ -437,8 +437,10 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     tuned_for: Annotated[
         TimingsPreset | None,
         Meta(
-            description="The timings for which the times of this file are written. On a topology with another preset, "
-            "duration, at, for, every, within, observe and all limits are scaled. Default: times are used as written."
+            description="The timings for which the times of this file are written. In a run with the other preset, "
+            "duration, at, for, every, within, observe and all limits are multiplied by 10 (upstream) or 0.1 (fast), "
+            "and the first line of the output states the factor. Default: the timings in the file of the topology, so "
+            "that only `--timings` scales. To keep the times as written, name the preset of the run."
         ),
     ] = None
     duration_s: Annotated[Period, Meta(description="How long the load runs.")] = field(name="duration")

@@ -3,13 +3,16 @@
 PyYAML composes the nodes. This module resolves scalars itself, by the core schema of YAML 1.2. YAML 1.1 would turn
 ``no`` into False, ``1:30`` into 90 and a date into an object.
 
-Files are untrusted. Anchors and aliases (expansion bombs, cycles), explicit tags, duplicate keys, several documents,
-nesting deeper than 20 levels and files over 1 MiB are rejected. No tag is ever resolved, so no object is ever built.
+Files are untrusted. Explicit tags, duplicate keys, nesting deeper than 20 levels and files over 1 MiB are rejected. An
+alias counts as the text that it stands for, which rules out expansion bombs and cycles. No tag is ever resolved, so no
+object is ever built.
 """
 
 from __future__ import annotations
 
+import codecs
 import re
+from collections import abc
 from pathlib import Path
 from typing import TypeAlias
 
@@ -18,11 +21,16 @@ import yaml
 
 from ha.spec.problems import ROOT, Problem, SpecError, join
 
+API_VERSION = "ha/v1"
 MAX_BYTES = 1 << 20
 MAX_DEPTH = 20
 
 _PLAIN = "tag:yaml.org,2002:"
 _KINDS = {yaml.ScalarNode: "str", yaml.SequenceNode: "seq", yaml.MappingNode: "map"}
+_NEEDS_QUOTES = re.compile(
+    r"""[- ]*[\w-]+: +(?:[@`%*&!]|[^"'\[{#\s][^#]*:(?: |$)|(?:"[^"]*"|'[^']*'|\[[^]]*]) *[^#\s,])"""
+)
+"""A field whose text begins with a character of YAML, contains a colon, or goes on after quotes or brackets."""
 _NULL = re.compile(r"~|null|Null|NULL|")
 _TRUE = re.compile(r"true|True|TRUE")
 _FALSE = re.compile(r"false|False|FALSE")
@@ -74,24 +82,31 @@ class Mapping(msgspec.Struct, frozen=True):
 Node: TypeAlias = Scalar | Sequence | Mapping
 
 
-def parse(path: Path) -> Node:
-    """Return the document of a file. Raises SpecError."""
+def parse_all(path: Path) -> list[Node]:
+    """Return the documents of a file, without empty ones such as that after a final ``---``. Raises SpecError."""
     text = _text(path)
     try:
         documents = list(yaml.compose_all(text, Loader=_Loader))
     except yaml.YAMLError as error:
-        raise SpecError([_syntax(path, error)]) from None
+        raise SpecError([_syntax(path, text, error)]) from None
+    tree = _Tree(str(path))
+    roots = [tree.node(document, ROOT) for document in documents]
+    if tree.problems:
+        raise SpecError(tree.problems)
+    return [root for root in roots if not (isinstance(root, Scalar) and root.value is None)]
+
+
+def only_document(path: Path, documents: abc.Sequence[Node]) -> Node:
+    """Raises SpecError unless there is exactly one."""
     if not documents:
         raise SpecError([Problem(file=str(path), field=ROOT, message="the file is empty", allowed="one document")])
     if len(documents) > 1:
-        message = f"found {len(documents)} documents"
-        line = documents[1].start_mark.line + 1
-        raise SpecError([Problem(file=str(path), field=ROOT, line=line, message=message, allowed="one document")])
-    tree = _Tree(str(path))
-    root = tree.node(documents[0], ROOT)
-    if tree.problems:
-        raise SpecError(tree.problems)
-    return root
+        message, allowed = (
+            f"found {len(documents)} documents",
+            "one document; a Scenario holds a topology and an experiment",
+        )
+        raise SpecError([Problem(file=str(path), field=ROOT, line=documents[1].line, message=message, allowed=allowed)])
+    return documents[0]
 
 
 def _text(path: Path) -> str:
@@ -111,7 +126,7 @@ def _text(path: Path) -> str:
     except OSError as error:
         raise refuse(f"cannot be read: {error.strerror}") from None
     try:
-        text = data.decode("utf-8-sig")
+        text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
     except UnicodeDecodeError:
         raise refuse("is not UTF-8 text", "YAML in UTF-8") from None
     if "\0" in text:
@@ -119,36 +134,75 @@ def _text(path: Path) -> str:
     return text
 
 
-def _syntax(path: Path, error: yaml.YAMLError) -> Problem:
+def _syntax(path: Path, text: str, error: yaml.YAMLError) -> Problem:
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     parts = [getattr(error, "context", None), getattr(error, "problem", None)]
     message = ": ".join(part for part in parts if part) or str(error).splitlines()[0]
+    if not isinstance(error, _TooLargeError):
+        line = "".join(text.splitlines()[mark.line : mark.line + 1]) if mark else ""
+        message = f"not valid YAML: {message}{_advice(message, line)}"
     return Problem(
         file=str(path),
         field=ROOT,
         line=mark.line + 1 if mark else None,
         column=mark.column + 1 if mark else None,
-        message=f"not valid YAML: {message}",
+        message=message,
     )
 
 
+def _advice(message: str, line: str) -> str:
+    """Return how to correct a line that is not valid YAML, for the end of the message. Empty if it is not known."""
+    if "'\\t'" in message:
+        return "; use spaces, not tabs"
+    if _NEEDS_QUOTES.match(line) or "but got ':'" in message:
+        return "; put the text in quotes"
+    if "mapping values are not allowed" in message:
+        return "; check the indentation, or put the text in quotes"
+    return ""
+
+
+class _TooLargeError(yaml.MarkedYAMLError):
+    """Valid YAML beyond our limits."""
+
+
 class _Loader(yaml.BaseLoader):
-    """Composes nodes without resolving tags. Rejects anchors and deep nesting before they exhaust memory."""
+    """Composes nodes without resolving tags. Checks size and depth as if every alias were written out."""
 
     def __init__(self, stream: str) -> None:
         super().__init__(stream)
         self._depth = 0
+        self._size = 0
+        self._deepest = 0
+        self._extents: dict[yaml.Node | None, tuple[int, int]] = {}
+        """The size and the levels of each complete node with an anchor."""
 
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
         event = self.peek_event()  # type: ignore[no-untyped-call]
-        if isinstance(event, yaml.AliasEvent) or getattr(event, "anchor", None):
-            raise yaml.MarkedYAMLError(problem="anchors and aliases are not allowed", problem_mark=event.start_mark)
+        if isinstance(event, yaml.AliasEvent):
+            node = super().compose_node(parent, index)
+            if node not in self._extents:
+                raise _TooLargeError(
+                    problem="an alias inside its own anchor is not supported", problem_mark=event.start_mark
+                )
+            self._grow(*self._extents[node], event.start_mark)
+            return node
+        size, deepest, self._deepest = self._size, self._deepest, 0
+        self._grow(len(getattr(event, "value", "")) or 1, 1, event.start_mark)
         self._depth += 1
-        if self._depth > MAX_DEPTH:
-            raise yaml.MarkedYAMLError(problem=f"nested deeper than {MAX_DEPTH} levels", problem_mark=event.start_mark)
         node = super().compose_node(parent, index)
         self._depth -= 1
+        if event.anchor is not None:
+            self._extents[node] = self._size - size, self._deepest - self._depth
+        self._deepest = max(self._deepest, deepest)
         return node
+
+    def _grow(self, size: int, levels: int, mark: yaml.Mark) -> None:
+        self._size += size
+        self._deepest = max(self._deepest, self._depth + levels)
+        if self._deepest > MAX_DEPTH:
+            raise _TooLargeError(problem=f"nested deeper than {MAX_DEPTH} levels", problem_mark=mark)
+        if self._size > MAX_BYTES:
+            raise _TooLargeError(problem="larger than 1 MiB when its aliases are written out", problem_mark=mark)
 
 
 class _Tree:
@@ -182,7 +236,7 @@ class _Tree:
                 self._refuse(field, key, message, "each key once")
                 continue
             entries[key.value] = Entry(self.node(value, field), key.start_mark.line + 1)
-        return Mapping(entries, line)
+        return Mapping(_merged(entries), line)
 
     def _refuse(self, path: str, node: yaml.Node, message: str, allowed: str) -> None:
         mark = node.start_mark
@@ -191,6 +245,19 @@ class _Tree:
                 file=self.file, field=path, line=mark.line + 1, column=mark.column + 1, message=message, allowed=allowed
             )
         )
+
+
+def _merged(entries: dict[str, Entry]) -> dict[str, Entry]:
+    """Replace the key ``<<`` by the entries of its mappings. Own entries win, then those of earlier mappings."""
+    if "<<" not in entries:
+        return entries
+    value = entries["<<"].value
+    merged = {key: entry for key, entry in entries.items() if key != "<<"}
+    for source in value.items if isinstance(value, Sequence) else [value]:
+        if not isinstance(source, Mapping):
+            return entries  # reported as an unknown field
+        merged = source.entries | merged
+    return merged
 
 
 def _resolve(node: yaml.ScalarNode) -> str | int | float | bool | None:

@@ -7,13 +7,44 @@ All problems of a file are reported together.
 from __future__ import annotations
 
 import difflib
+import logging
 from collections.abc import Iterable, Mapping, Sequence
+from textwrap import indent
 from typing import Protocol
 
 import msgspec
 
 ROOT = "(root)"
 """The field of a problem that concerns the whole file."""
+NOTES = logging.getLogger("ha.spec")
+"""Gets a warning about a file that is accepted, but not used whole. Commands print it as a note."""
+_SYNONYMS = {
+    "pause": "freeze frozen hang suspend stall sigstop",
+    "partition": "isolate isolation cut cut-off disconnect split split-brain netsplit blackhole block",
+    "kill": "crash sigkill terminate power-off poweroff power-cut pod-kill container-kill",
+    "stop": "shutdown halt down pod-failure",
+    "restart": "reboot sigterm bounce",
+    "delay": "latency lag slow slow-network network-delay",
+    "bandwidth": "throttle rate-limit",
+    "refuse": "reject",
+    "disk-full": "enospc fill-disk",
+    "disk-error": "eio io-error",
+    "slow-disk": "disk-latency disk-slow io-latency",
+    "bit-flip": "corrupt corruption",
+    "wipe-disk": "wipe erase lose-disk disk-loss",
+    "clock-offset": "clock-skew skew time-skew time-shift",
+    "clock-rate": "clock-drift drift",
+    "control-plane": "master masters server",
+    "worker": "agent",
+    "load-balancer": "lb haproxy",
+    "etcd-leader": "leader",
+    "etcd-followers": "follower followers",
+    "for": "duration",
+    "every": "interval repeat",
+    "at": "after start",
+    "count": "replicas",
+}
+"""Words that people use for our names, although they are not spelled like them."""
 _LONG = 80
 """A list of allowed values with more characters is left out of the text if there is a suggestion."""
 
@@ -21,7 +52,7 @@ _LONG = 80
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
     """One problem. `field` is a path (``nodes[1].count``); `line` and `column` count from 1.
 
-    `file` is empty for a problem of the command line.
+    `file` is empty for a problem of the command line. `example`: a valid file to write in its place.
     """
 
     file: str
@@ -31,6 +62,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
     message: str
     allowed: str = ""
     nearest: str = ""
+    example: str = ""
 
     def __str__(self) -> str:
         place = ":".join(str(part) for part in (self.file, self.line, self.column) if part is not None)
@@ -40,7 +72,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
             text += f"; allowed: {self.allowed}"
         if self.nearest and self.nearest != self.allowed:
             text += f"; did you mean {self.nearest!r}?"
-        return text
+        return f"{text}:\n\n{indent(self.example, '    ')}\n" if self.example else text
 
 
 class SpecError(Exception):
@@ -128,8 +160,10 @@ def _parent(path: str) -> str:
 
 
 def nearest(word: str, names: Iterable[str]) -> str:
-    """Return the name of which `word` is probably a misspelling, or an empty string."""
-    return next(iter(closest(word, names, count=1, similarity=0.6)), "")
+    """Return the name of which `word` is probably a synonym or a misspelling, or an empty string."""
+    known = list(names)
+    meant = [name for name in known if _fold(word) in _SYNONYMS.get(name, "").split()]
+    return next(iter(meant or closest(word, known, count=1, similarity=0.6)), "")
 
 
 def closest(word: str, names: Iterable[str], *, count: int, similarity: float = 0.0) -> list[str]:

@@ -73,7 +73,7 @@ def _field(field: inspect.Field, definitions: dict[str, _Schema]) -> _Schema:
 def _type(declared: inspect.Type, definitions: dict[str, _Schema]) -> _Schema:
     plain = unwrap(declared)
     if is_duration(declared):
-        return {"type": "string", "pattern": f"^{PATTERN}$"}
+        return {"anyOf": [{"type": "string", "pattern": f"^{PATTERN}$"}, {"const": 0}]}
     if isinstance(plain, inspect.IntType | inspect.FloatType):
         limits = {"minimum": plain.ge, "exclusiveMinimum": plain.gt, "maximum": plain.le}
         noun = "integer" if isinstance(plain, inspect.IntType) else "number"

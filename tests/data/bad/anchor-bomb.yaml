@@ -1,5 +1,15 @@
 apiVersion: ha/v1
 kind: Topology
 name: bad
-description: &a [x, x, x]
-nodes: [*a, *a]
+description:
+  - &a0 [x, x, x]
+  - &a1 [*a0, *a0, *a0, *a0, *a0, *a0, *a0, *a0, *a0]
+  - &a2 [*a1, *a1, *a1, *a1, *a1, *a1, *a1, *a1, *a1]
+  - &a3 [*a2, *a2, *a2, *a2, *a2, *a2, *a2, *a2, *a2]
+  - &a4 [*a3, *a3, *a3, *a3, *a3, *a3, *a3, *a3, *a3]
+  - &a5 [*a4, *a4, *a4, *a4, *a4, *a4, *a4, *a4, *a4]
+  - &a6 [*a5, *a5, *a5, *a5, *a5, *a5, *a5, *a5, *a5]
+  - &a7 [*a6, *a6, *a6, *a6, *a6, *a6, *a6, *a6, *a6]
+  - &a8 [*a7, *a7, *a7, *a7, *a7, *a7, *a7, *a7, *a7]
+  - &a9 [*a8, *a8, *a8, *a8, *a8, *a8, *a8, *a8, *a8]
+nodes: *a9

@@ -20,7 +20,9 @@ WIPED = MemberStatus(member_id="2", leader_id="0", term=0, revision=0, is_learne
         ([None], True),
     ],
 )
-def test_only_members_that_respond_and_have_their_data_count(members: list[MemberStatus | None], is_lost: bool) -> None:
+def test_only_members_that_respond_and_have_their_data_count(
+    members: list[MemberStatus | None], *, is_lost: bool
+) -> None:
     named = {f"etcd-{i}": member for i, member in enumerate(members)}
     loss = quorum_loss(named)
     assert (loss is not None) == is_lost

@@ -16,13 +16,21 @@ from ha.spec.durations import format_duration, parse_duration
         ("250us", 0.00025),
         ("1h1m1s1ms", 3661.001),
         ("-1m30s", -90),
+        ("8 s", 8),
+        ("1m 30s", 90),
+        ("1min", 60),
+        ("1 hour 2 minutes 3 sec", 3723),
+        (".5s", 0.5),
+        ("0", 0),
     ],
 )
-def test_durations_of_kubernetes_are_parsed(text: str, seconds: float) -> None:
+def test_durations_of_kubernetes_and_of_people_are_parsed(text: str, seconds: float) -> None:
     assert parse_duration(text) == pytest.approx(seconds)
 
 
-@pytest.mark.parametrize("text", ["", "5", "s", "--1s", "1s-1s", "1 s", "1sec", "1s ", "1d", "1e3s", "\u0661s"])
+@pytest.mark.parametrize(
+    "text", ["", "5", "s", "--1s", "1s-1s", "1 30s", "1M", "1m 30", "1s ", "1d", "1e3s", "\u0661s", "9" * 400 + "s"]
+)
 def test_anything_else_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="not a duration"):
         parse_duration(text)

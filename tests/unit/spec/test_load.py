@@ -178,8 +178,8 @@ def test_the_files_of_a_scenario_are_those_that_decide_it(write) -> None:
 
 def test_each_file_is_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
     parsed: list[str] = []
-    original = parse.parse
-    monkeypatch.setattr(parse, "parse", lambda path: parsed.append(path.stem) or original(path))
+    original = parse.parse_all
+    monkeypatch.setattr(parse, "parse_all", lambda path: parsed.append(path.stem) or original(path))
     load_scenario("stacked-3")
     assert sorted(parsed) == ["external-3", "external-5", "kill-etcd-leader", "stacked-3", "stacked-5"]
 

@@ -1,0 +1,39 @@
+"""Notes on a run that differs from what its file states."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import ha
+from ha.history.result import Result
+from ha.spec import Scenario
+from ha.spec.durations import format_duration
+from ha.spec.load import LoadedScenario
+from ha.spec.timings import nearest_preset
+
+_DIGEST = re.compile(rb"^# Digest of the trace: ([0-9a-f]+)", re.MULTILINE)
+"""In the comment that `ha.fuzz.search.repro` writes."""
+
+
+def scaling_note(spec: Scenario, loaded: LoadedScenario) -> Iterator[str]:
+    """Yield a note if the timings of the run have scaled the times of the experiment."""
+    factor = loaded.time_factor(spec)
+    if factor != 1:
+        preset, duration = nearest_preset(spec.topology.timings), format_duration(spec.experiment.duration_s)
+        yield (
+            f"{preset} timings multiply all times and limits of {spec.experiment.name} by {factor:g} (the load lasts "
+            f"{duration}); to keep them as written, set 'tuned_for: {preset}' in the experiment"
+        )
+
+
+def digest_note(file: Path, result: Result) -> Iterator[str]:
+    """Yield a note if a file of ``ha fuzz``, run without changes by flags, gave another digest than it states."""
+    stated = _DIGEST.search(file.read_bytes())
+    if stated is not None and result.trace_digest not in (None, stated[1].decode()):
+        yield (
+            f"{file} states the digest {stated[1].decode()}, but this run has {result.trace_digest}. A digest covers "
+            f"every message of a simulation, so it repeats only with the same file and the same version of ha (this "
+            f"is {ha.__version__}). The verdict is that of this run"
+        )
