@@ -57,8 +57,8 @@ _UNDISTURBED_LOAD = [Workload(type="register", clients=16, keys=100)]
 _ROUNDS_PER_BOOT = 10
 """Short rounds that share one simulated boot."""
 _LAST_STEP = "simulating every pair of machines, and other topologies"
-_OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.15, "lose-two-of-five": 0.2}
-"""The pace of each extra experiment. They test the common statements that the compared failures do not cover."""
+_OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.3, "lose-two-of-five": 0.2}
+"""The pace of each extra experiment. They answer the questions that the compared failures do not cover."""
 _OTHER_LOAD = [Workload(type="create", rate_per_s=1.0), Workload(type="deployment", replicas=4)]
 _RESAMPLES = 2000
 _REPAIR_S = 4 * 3600.0
@@ -249,7 +249,7 @@ def _only_failovers(step: _Step, finished: Sequence[_Figures]) -> _Step:
         (run.topology, run.experiment)
         for figures in finished
         for run in figures.runs
-        if "write" in run.outages and not run.outages["write"].until_repair
+        if "write" in run.outages and run.outages["write"].recovered
     }
     failovers = [one for one in step.scenarios if (one.topology.name, one.experiment.name) in survived]
     return msgspec.structs.replace(step, scenarios=failovers)
@@ -270,7 +270,7 @@ def _run_full(step: _Step, directory: Path, keep: Callable[[Run, Path], None], r
         return _Figures(undisturbed=[_undisturbed(step, run.result)])
     # A resumed comparison has a new directory next to this one. The path works from both.
     path = Path("..", *directory.parts[-3:])
-    return _Figures(runs=[outages.summarize(run, scenario.experiment, step.rounds[0], str(path))])
+    return _Figures(runs=[outages.summarize(run, scenario, step.rounds[0], str(path))])
 
 
 def _run_simulated(session: Session[_Figures], steps: Sequence[_Step]) -> None:
@@ -286,8 +286,8 @@ def _simulate(step: _Step) -> _Figures:
         with unwrapped_errors(), closing(BranchingSimulator()) as simulator:
             if step.is_short:
                 return _Figures(runs=short_rounds.simulate(step.scenarios, step.rounds))
-            runs = ((simulator.run(one, seed=step.seed), one.experiment) for one in step.scenarios)
-            return _Figures(runs=[outages.summarize(run, experiment, step.rounds[0]) for run, experiment in runs])
+            runs = ((simulator.run(one, seed=step.seed), one) for one in step.scenarios)
+            return _Figures(runs=[outages.summarize(run, scenario, step.rounds[0]) for run, scenario in runs])
     except (EscapeError, simulation.HungError, NotReadyError, NotSetUpError, NoLeaderSeenError) as error:
         return _without_result(step, str(error))
 
@@ -305,8 +305,9 @@ def _simulate_other(name: str) -> FailureRun:
     scenario = override(load.scenario(name), timings="upstream")
     paced = scale_times(scenario.experiment, _OTHER_EXPERIMENTS[name])
     experiment = msgspec.structs.replace(paced, workloads=_OTHER_LOAD, observe_s=10.0, expect=Expect())
-    run, _ = simulation.run_scenario(msgspec.structs.replace(scenario, experiment=experiment), seed=1)
-    return outages.summarize(run, experiment, 0)
+    scenario = msgspec.structs.replace(scenario, experiment=experiment)
+    run, _ = simulation.run_scenario(scenario, seed=1)
+    return outages.summarize(run, scenario, 0)
 
 
 # ---- figures of one step

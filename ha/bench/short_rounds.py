@@ -2,7 +2,7 @@
 
 The length of a failover is random, because election timeouts are. So a stable median needs many rounds. A full run
 spends most of its time on other things: it boots a cluster, waits for the repair, and checks the history. A short round
-skips all three. Its faults are attested as in any run.
+skips all three, so its verdict is never "pass". Its faults are attested as in any run.
 
 Several failures share one boot. In the real world they follow each other, and the cluster recovers in between. In a
 simulation each one gets a fork of the healthy cluster, with its own seed.
@@ -79,15 +79,15 @@ def simulate(scenarios: Sequence[Scenario], rounds: range) -> list[FailureRun]:
 async def _loaded_cluster(world: World, scenarios: Sequence[Scenario]) -> AsyncIterator[_LoadedCluster]:
     """Boot a cluster that supports the faults of all scenarios, and run the clients that write."""
     topology, experiments = scenarios[0].topology, [one.experiment for one in scenarios]
-    layout = plan(
+    cluster_plan = plan(
         topology,
         {node: world.address(node) for node in topology.node_roles},
         cluster_token="ha-short-round",  # noqa: S106  (a name, not a secret)
         member_link_faults=any(rules.hits_member_links(topology, one) for one in experiments),
         disk_faults=any(FAULT_KINDS[fault.fault].disk for one in experiments for fault in one.faults),
     )
-    cluster = Cluster(world, layout)
-    async with world.client("load") as host, aclosing(View(host, layout)) as view, trio.open_nursery() as nursery:
+    cluster = Cluster(world, cluster_plan)
+    async with world.client("load") as host, aclosing(View(host, cluster_plan)) as view, trio.open_nursery() as nursery:
         await nursery.start(cluster.supervise)
         await cluster.boot_all()
         await cluster.wait_ready(host, timeout_s=_READY_S)
@@ -104,11 +104,10 @@ class _LoadedCluster:
     """A running cluster, its clients, and the record of the current failure."""
 
     def __init__(self, cluster: Cluster, host: Host, view: View, experiment: Experiment) -> None:
-        layout = cluster.plan
         self._cluster = cluster
         self._host = host
         self._view = view
-        self._timings = layout.topology.timings
+        self._timings = cluster.plan.topology.timings
         self._operations: list[Operation] = []
         self._events: list[Event] = []
         writers = [one for one in experiment.workloads if "write" in WORKLOADS[one.type].operations]
@@ -116,8 +115,8 @@ class _LoadedCluster:
         self.load = Load(
             writers,
             host=host,
-            server=layout.endpoint,
-            members=layout.members,
+            server=cluster.plan.endpoint,
+            members=cluster.plan.members,
             pod_nodes=[],
             record=self._operations.append,
             record_watch=lambda _: None,
@@ -179,14 +178,14 @@ class _LoadedCluster:
             experiment=experiment.name,
             seed=round_ + 1,
             is_short=True,
-            verdict="inconclusive" if errors else "pass",
-            reason="; ".join(errors),
+            verdict="inconclusive",
+            reason="; ".join(errors) or "A short round runs no checker.",
             hit_leader=any(leader in one.nodes for one in faults),
         )
         if errors or not faults:
             return run
         operations = [*self._operations, *self.load.outstanding]
-        return with_outages(run, faults, operations, Window(start_s, end_s))
+        return with_outages(run, self._cluster.plan.topology, faults, operations, Window(start_s, end_s))
 
 
 def _stages(experiment: Experiment) -> list[tuple[list[Fault], float]]:

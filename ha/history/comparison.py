@@ -9,21 +9,36 @@ from typing import Literal
 
 import msgspec
 
-from ha.history.result import Machine, Verdict, Window
+from ha.history.result import DegradedWindow, Machine, Verdict, Window
 
 
 class GroupOutage(msgspec.Struct, frozen=True, kw_only=True):
     """What the clients of one operation group noticed of a failure."""
 
     longest_s: float
-    """The longest time without a success. 0: no outage."""
+    """The longest time without a success. 0: no outage was observed."""
     until_repair: bool
-    """An outage ended only after the machines were back."""
+    """An outage lasted until the fault was undone, and longer than any takeover."""
     sent: int
     """Requests from the first fault on."""
     failed: int
     """Those without a response in time, and those that a server could not serve."""
     windows: list[Window] = []
+    at_least_s: float | None = None
+    """The fault or the round ended during an outage of this length, too early to show whether a repair is needed."""
+    open_ended: bool = False
+    """The load ended during an outage."""
+    observed: bool = True
+    """A request was due or outstanding during a fault. Otherwise the figures do not show its effect."""
+    unobserved_s: float = 0.0
+    """The time from the first fault on in which no request was due."""
+    degraded: list[DegradedWindow] | None = None
+    """When a share of the requests failed or was slow. None: not measured, as in a short round."""
+
+    @property
+    def recovered(self) -> bool:
+        """Whether the group was seen to work without a repair."""
+        return self.observed and not self.until_repair and self.at_least_s is None
 
 
 class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,9 +49,12 @@ class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
     experiment: str
     seed: int
     is_short: bool = False
-    """A short round ends when writes and reads succeed again, or need a repair. Its history is not checked."""
+    """A short round ends when writes and reads succeed again, or have no quorum. Its history is not checked."""
     verdict: Verdict
-    """pass: the fault took effect, and no check found a violation. Outages do not affect it."""
+    """pass: the fault took effect, and no check found a violation. Outages do not affect it.
+
+    A short round runs no checker, so it is inconclusive. It has `outages` if its faults took effect.
+    """
     reason: str
     machines: list[str] = []
     """The machines that were hit."""
@@ -56,8 +74,8 @@ class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def ended_outages(self) -> dict[str, GroupOutage]:
-        """The outages whose length is known. A short round does not wait for outages that need a repair."""
-        return {group: one for group, one in self.outages.items() if not (self.is_short and one.until_repair)}
+        """The outages whose length is known. A short round may end during an outage."""
+        return {group: one for group, one in self.outages.items() if one.recovered or not self.is_short}
 
 
 class UndisturbedRun(msgspec.Struct, frozen=True, kw_only=True):
@@ -147,7 +165,7 @@ class ComparisonResult(msgspec.Struct, frozen=True, kw_only=True):
     runs: list[FailureRun]
     undisturbed: list[UndisturbedRun]
     other_runs: list[FailureRun] = []
-    """Simulations of other topologies and failures, with upstream timings. They test common statements."""
+    """Simulations of other topologies and failures, with upstream timings. They answer further questions."""
     differences: list[Difference]
     """Empty unless exactly two topologies are compared."""
     pairs: list[MachinePairs]

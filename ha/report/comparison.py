@@ -13,12 +13,16 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun, GroupOutage
+from ha.history.result import DegradedWindow
 from ha.report import text
 from ha.report.terminal import plain_table
 
 RESULT, TABLE, REPORT = "comparison.json", "comparison.csv", "report.html"
-LED_ETCD = "\N{NO-BREAK SPACE}★"
-"""Marks the machines that a failure hit if one of them was the etcd leader."""
+EMBEDDED = "These figures come from the embedded API server."
+REAL_API_SERVER = (
+    "A real kube-apiserver 1.34 failed a third of the writes for 40 s with one frozen external etcd member. "
+    "This repository cannot yet repeat that measurement."
+)
 _SIMILAR = 1.1
 """Yearly times whose ratio is below this are similar."""
 
@@ -30,12 +34,13 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     """One for each run with a result."""
     lengths_s: list[float]
     """The lengths of the outages that ended. If none did, the observed lengths of all."""
+    group: str = "write"
 
     @classmethod
     def of(cls, found: Sequence[FailureRun], group: str) -> Cell:
         every = [run.outages[group] for run in found if group in run.outages]
         ended = [run.outages[group] for run in found if group in run.ended_outages]
-        return cls(outages=every, lengths_s=[outage.longest_s for outage in ended or every])
+        return cls(outages=every, lengths_s=[outage.longest_s for outage in ended or every], group=group)
 
     @property
     def median_s(self) -> float:
@@ -43,22 +48,48 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
         return median_high(self.lengths_s)
 
     @property
-    def until_repair(self) -> bool:
-        """Whether the outage lasted until repair in most rounds."""
-        return 2 * sum(outage.until_repair for outage in self.outages) > len(self.outages)
+    def is_measured(self) -> bool:
+        """Whether any round had a request during the fault."""
+        return any(outage.observed for outage in self.outages)
 
     @property
     def survives(self) -> bool:
-        """Whether the group recovered before the repair in most rounds. False without a result."""
-        return bool(self.outages) and not self.until_repair
+        """Whether the group recovered before the repair in at least half of the rounds. False without a result."""
+        observed = [outage for outage in self.outages if outage.observed]
+        return bool(observed) and 2 * sum(outage.recovered for outage in observed) >= len(observed)
+
+    @property
+    def until_repair(self) -> bool:
+        """Whether most rounds saw no recovery, and one saw the outage last until repair."""
+        return not self.survives and any(outage.until_repair for outage in self.outages)
+
+    @property
+    def is_undecided(self) -> bool:
+        """Whether the runs show neither a recovery nor an outage until repair."""
+        return not self.survives and not self.until_repair
 
     @property
     def summary(self) -> str:
         if not self.outages:
             return "no result"
+        if not self.is_measured:
+            return "not measured"
         if self.until_repair:
             return "down until repair"
+        if not self.survives:
+            return f"at least {text.seconds(max(outage.at_least_s or 0.0 for outage in self.outages))}"
         return text.seconds(self.median_s) if self.median_s else "no outage"
+
+    @property
+    def longest_degradation(self) -> DegradedWindow | None:
+        windows = [window for outage in self.outages for window in outage.degraded or []]
+        return max(windows, key=lambda window: window.length_s, default=None)
+
+    @property
+    def degradation(self) -> str:
+        """The longest degradation of all full rounds: ``33 % of writes failed for 40.0 s``. Empty without one."""
+        window = self.longest_degradation
+        return "" if window is None else text.degradation(self.group, window)
 
     @property
     def spread(self) -> str:
@@ -66,6 +97,12 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
         lengths_s = self.lengths_s
         if self.survives and (down := sum(outage.until_repair for outage in self.outages)):
             return f"down until repair in {text.plural(down, 'round')}"
+        unfinished_s = max((outage.at_least_s or 0.0 for outage in self.outages), default=0.0)
+        if self.survives and unfinished_s > max(lengths_s):
+            return f"at least {text.seconds(unfinished_s)} in the worst round"
+        unobserved_s = max((outage.unobserved_s for outage in self.outages), default=0.0)
+        if unobserved_s and not any(lengths_s):
+            return f"no request was due for {text.seconds(unobserved_s)}"
         if not lengths_s or max(lengths_s) == min(lengths_s):
             return ""
         longest = text.seconds(max(lengths_s))
@@ -75,7 +112,7 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
         return f"0 to {longest}" if self.median_s else f"max {longest}"
 
     def __str__(self) -> str:
-        return f"{self.summary} ({self.spread})" if self.spread and not self.until_repair else self.summary
+        return f"{self.summary} ({self.spread})" if self.spread and self.survives else self.summary
 
 
 def outages(result: ComparisonResult, topology: str, experiment: str, group: str) -> Cell:
@@ -116,10 +153,21 @@ def machines(topology: ComparedTopology) -> str:
 def problems(result: ComparisonResult) -> list[str]:
     """Describe each run that violated an invariant, and count the inconclusive ones."""
     lines = [f"✗ {run.experiment} on {run.topology}: {run.reason}" for run in result.runs if run.verdict == "fail"]
-    reasons = [run.reason for run in result.runs if run.verdict == "inconclusive"]
+    reasons = [run.reason for run in result.runs if run.verdict == "inconclusive" and not _is_unchecked(run)]
     if reasons:
         lines.append(f"? Inconclusive: {len(reasons)} of {len(result.runs)} runs. The first reason: {reasons[0]}")
     return lines
+
+
+def _is_unchecked(run: FailureRun) -> bool:
+    """Whether a run is inconclusive only because a short round runs no checker."""
+    return run.is_short and bool(run.outages)
+
+
+def model_note(result: ComparisonResult) -> str:
+    """Where the figures come from, and how a real API server differs if a topology has external etcd."""
+    has_external = any(one.etcd == "external" for one in result.topologies)
+    return f"{EMBEDDED} {REAL_API_SERVER}" if has_external else EMBEDDED
 
 
 def advice(result: ComparisonResult) -> list[str]:
@@ -132,19 +180,31 @@ def advice(result: ComparisonResult) -> list[str]:
     return [_default(result, small, large), _exception(result, small, large)]
 
 
-def _default(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
-    """Compare the downtime in a year if machines fail independently."""
-    down_s = {one.topology: one.down_s_per_year for one in result.reliability if one.group == "write"}
-    own, other = (text.long_time(down_s[one.name]) for one in (small, large))
-    needs = f"needs {small.control_machines} machines instead of {large.control_machines}"
-    downtime = (
-        f"If machines fail independently, its writes stop for {own} a year, and those of {large.name} for {other}."
+def yearly(result: ComparisonResult) -> str:
+    """The yearly downtime of writes, and what it leaves out."""
+    times = {name: text.long_time(down_s) for name, down_s in _yearly_s(result).items()}
+    if not times:
+        return ""
+    if len(times) > 1 and len(set(times.values())) == 1:
+        figures = f"{next(iter(times.values()))} a year on each topology"
+    else:
+        figures = text.enumeration([f"{time} a year on {name}" for name, time in times.items()], "and")
+    return (
+        f"If machines fail independently, writes stop for {figures}. This leaves out the load balancer and failovers."
     )
+
+
+def _yearly_s(result: ComparisonResult) -> dict[str, float]:
+    return {one.topology: one.down_s_per_year for one in result.reliability if one.group == "write"}
+
+
+def _default(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
+    """Recommend the smaller topology, unless its yearly downtime is longer."""
+    down_s = _yearly_s(result)
+    needs = f"needs {machines(small)} instead of {large.control_machines}"
     if down_s[small.name] > _SIMILAR * down_s[large.name]:
-        return f"{small.name} {needs}. {downtime}"
-    if down_s[large.name] <= _SIMILAR * down_s[small.name]:
-        downtime = f"If machines fail independently, writes stop for {own} a year on both."
-    return f"Choose {small.name} by default: it {needs}. {downtime}"
+        return f"{small.name} {needs}, but it is down for longer."
+    return f"Choose {small.name} by default: it {needs}."
 
 
 def _exception(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
@@ -153,6 +213,8 @@ def _exception(result: ComparisonResult, small: ComparedTopology, large: Compare
     titles = [
         title[0].lower() + title[1:] for title, (own, other) in costs.items() if own.until_repair and other.survives
     ]
+    if not titles and any(own.is_undecided and own.outages and other.survives for own, other in costs.values()):
+        return f"Some faults were too short to show whether {small.name} needs a repair where {large.name} recovers."
     if not titles:
         return f"No measured failure justifies the additional machines of {large.name}."
     return (
@@ -165,12 +227,14 @@ def _exception(result: ComparisonResult, small: ComparedTopology, large: Compare
 
 
 def render(result: ComparisonResult) -> RenderableType:
-    """The table of `ha compare`: the longest time without a successful write."""
+    """The table of `ha compare`: the outage and the degradation of writes."""
     parts: list[RenderableType] = [
         Text(f"Longest time without a successful write, {measured(result)}:", style="italic"),
         _table(result),
+        Text(model_note(result)),
         Text("\n".join(problems(result)), style="yellow"),
         Text("\n".join(advice(result)), style="bold"),
+        Text(yearly(result)),
     ]
     return Group(*(Padding(part, (0, 0, 1, 0)) for part in parts if part))
 
@@ -198,4 +262,7 @@ def _table(result: ComparisonResult) -> Table:
 
 
 def _words(result: ComparisonResult, row: ComparedRow, topology: str) -> str:
-    return "not possible" if topology in row.obstacles else str(cell(result, row, topology))
+    if topology in row.obstacles:
+        return "not possible"
+    found = cell(result, row, topology)
+    return "\n".join(filter(None, [str(found), found.degradation]))

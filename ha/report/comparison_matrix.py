@@ -11,7 +11,7 @@ from urllib.parse import quote
 from ha.check.availability import FLOOR_S
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
-from ha.report.comparison import LED_ETCD, Cell, cell, machines, report_file, runs, timings_note
+from ha.report.comparison import Cell, cell, machines, model_note, report_file, runs, timings_note
 from ha.report.comparison_timelines import anchor
 from ha.report.markup import Markup, el, fragment
 from ha.report.strips import dot_strip
@@ -20,72 +20,77 @@ from ha.report.strips import dot_strip
 def lead(result: ComparisonResult) -> str:
     return (
         f"Longest time without a successful write. A pause of up to {text.seconds(FLOOR_S)} counts as no outage. "
-        f"The small print shows the range, and which machines the failure hit.{timings_note(result)}"
+        f"The small print shows degradation, the range, and the machines that were hit.{timings_note(result)}"
     )
 
 
 def matrix(result: ComparisonResult) -> Markup:
-    columns = [el("th", shape.name, el("small", _hosts(shape)), scope="col") for shape in result.topologies]
-    cells = [cell(result, row, shape.name) for row in result.rows for shape in result.topologies]
+    columns = [el("th", topology.name, el("small", _hosts(topology)), scope="col") for topology in result.topologies]
+    cells = [cell(result, row, topology.name) for row in result.rows for topology in result.topologies]
     scale_s = max([FLOOR_S, *(length_s for one in cells if one.survives for length_s in one.lengths_s)])
     rows = [
         el(
             "tr",
             el("th", el("a", row.title, href=f"#{anchor(result, row)}"), _difference(result, row), scope="row"),
-            *(_cost(result, row, shape, scale_s) for shape in result.topologies),
+            *(_cost(result, row, topology, scale_s) for topology in result.topologies),
         )
         for row in result.rows
     ]
     head = el("thead", el("tr", el("th", "Failure", scope="col"), *columns))
-    legend = "★ The failure hit the etcd leader. Each dot is a round; all cells have the same scale."
+    legend = "Each dot is a round; all cells have the same scale."
     if any(run.directory for run in result.runs):
         legend += " A number opens the report of that round."
-    return fragment(_scrolling(el("table", head, el("tbody", rows), class_="matrix")), el("p", legend, class_="note"))
+    return fragment(
+        _scrolling(el("table", head, el("tbody", rows), class_="matrix")),
+        el("p", model_note(result)),
+        el("p", legend, class_="note"),
+    )
 
 
 def _scrolling(content: Markup) -> Markup:
     return el("div", content, class_="scroll", tabindex="0", role="group", aria_label="Table")
 
 
-def _hosts(shape: ComparedTopology) -> str:
-    """``6 machines, 3 only for etcd``."""
-    etcd = "each with etcd" if shape.etcd == "stacked" else f"{shape.machines.get('etcd', 0)} only for etcd"
-    return f"{machines(shape)}, {etcd}"
+def _hosts(topology: ComparedTopology) -> str:
+    """``6 machines for the control plane, 3 only for etcd``."""
+    etcd = "each with etcd" if topology.etcd == "stacked" else f"{topology.machines.get('etcd', 0)} only for etcd"
+    return f"{machines(topology)} for the control plane, {etcd}"
 
 
 def _look(found: Cell) -> str:
-    if not found.outages:
+    if not found.is_measured:
         return "c-none"
     if found.until_repair:
         return "c-down"
-    return "c-short" if found.median_s else "c-calm"
+    return "c-short" if found.median_s or found.degradation or not found.survives else "c-calm"
 
 
-def _cost(result: ComparisonResult, row: ComparedRow, shape: ComparedTopology, scale_s: float) -> Markup:
-    if shape.name in row.obstacles:
-        return el("td", "not possible", class_="c-none", title=row.obstacles[shape.name])
-    found = cell(result, row, shape.name)
-    own = runs(result, shape.name, row.experiments[shape.name])
+def _cost(result: ComparisonResult, row: ComparedRow, topology: ComparedTopology, scale_s: float) -> Markup:
+    if topology.name in row.obstacles:
+        return el("td", "not possible", class_="c-none", title=row.obstacles[topology.name])
+    found = cell(result, row, topology.name)
+    own = runs(result, topology.name, row.experiments[topology.name])
     details = [found.spread if found.survives else "", text.plural(len(found.outages), "round")]
     return el(
         "td",
         el("span", [_report_link(run) for run in own if run.directory], class_="reports"),
         el("a", el("b", found.summary), href=f"#{anchor(result, row)}"),
         dot_strip(str(found), found.lengths_s, scale_s) if found.survives else None,
-        el("small", " · ".join(filter(None, [*details, _machines_hit(own, shape)]))),
+        el("small", found.degradation, class_="degraded") if found.degradation else None,
+        el("small", " · ".join(filter(None, [*details, _machines_hit(own, topology)]))),
         class_=_look(found),
     )
 
 
-def _machines_hit(found: Sequence[FailureRun], shape: ComparedTopology) -> str:
-    """``2 control planes ★``: the machines by role, since each round may hit others."""
+def _machines_hit(found: Sequence[FailureRun], topology: ComparedTopology) -> str:
+    """``2 control planes · hit the etcd leader``: the machines by role, since each round may hit others."""
     hit = next((run.machines for run in found if run.machines), [])
     led = sum(run.hit_leader for run in found)
-    leader = LED_ETCD if led else ""
+    leader = " · hit the etcd leader" if led else ""
     if 0 < led < len(found):
-        leader += f" in {led} of {len(found)}"
-    if len(hit) == sum(shape.machines.values()) > 1:
-        return f"all {len(hit)} machines{leader}"
+        leader += f" in {led} of {len(found)} rounds"
+    if len(hit) == sum(topology.machines.values()) > 1:
+        return "every machine of the cluster"
     roles = [name.rstrip("0123456789").rstrip("-") for name in hit]
     nouns = {role: "etcd machine" if role == "etcd" else role.replace("-", " ") for role in roles}
     return ", ".join(text.plural(roles.count(role), noun) for role, noun in nouns.items()) + leader
@@ -102,7 +107,7 @@ def _report_link(run: FailureRun) -> Markup:
 def _difference(result: ComparisonResult, row: ComparedRow) -> Markup | None:
     """How much longer writes stop on the second topology, if both recover and the interval excludes zero."""
     found = next((one for one in result.differences if (one.title, one.group) == (row.title, "write")), None)
-    both_survive = all(cell(result, row, shape.name).survives for shape in result.topologies)
+    both_survive = all(cell(result, row, topology.name).survives for topology in result.topologies)
     if found is None or not both_survive or found.low_s <= 0 <= found.high_s:
         return None
     low_s, high_s = sorted((abs(found.low_s), abs(found.high_s)))
@@ -119,17 +124,20 @@ def other_groups(result: ComparisonResult) -> Markup | None:
         return None
     width = len(result.topologies)
     first = [el("th", text.capitalized(text.GROUPS[group]), scope="colgroup", colspan=width) for group in groups]
-    second = [el("th", shape.name, scope="col") for _ in groups for shape in result.topologies]
+    second = [el("th", topology.name, scope="col") for _ in groups for topology in result.topologies]
     rows = [
         el(
             "tr",
             el("th", row.title, scope="row"),
-            *(_compact(result, row, shape, group) for group in groups for shape in result.topologies),
+            *(_compact(result, row, topology, group) for group in groups for topology in result.topologies),
         )
         for row in result.rows
     ]
     head = el("thead", el("tr", el("th", "Failure", scope="col", rowspan=2), *first), el("tr", *second))
-    legend = "✗: down until repair. A time: the median outage. Empty: no outage."
+    legend = (
+        "✗: down until repair. A time: the median outage. ≥: the fault was too short to show the end. "
+        "A share: requests that failed or were slow. Empty: neither was observed."
+    )
     if "rollout" in groups:
         legend += " Rollouts and replacements also stop if a failure happens to hit the active scheduler or controller."
     return fragment(
@@ -139,10 +147,14 @@ def other_groups(result: ComparisonResult) -> Markup | None:
     )
 
 
-def _compact(result: ComparisonResult, row: ComparedRow, shape: ComparedTopology, group: str) -> Markup:
-    if shape.name in row.obstacles:
-        return el("td", "—", class_="c-none", title=row.obstacles[shape.name])
-    found = cell(result, row, shape.name, group)
-    if found.outages and not found.median_s:
+def _compact(result: ComparisonResult, row: ComparedRow, topology: ComparedTopology, group: str) -> Markup:
+    if topology.name in row.obstacles:
+        return el("td", "—", class_="c-none", title=row.obstacles[topology.name])
+    found = cell(result, row, topology.name, group)
+    if _look(found) == "c-calm":
         return el("td", el("span", str(found), class_="unseen"), class_="c-calm")
-    return el("td", "✗ down" if found.until_repair else found.summary, class_=_look(found), title=str(found))
+    words = "✗ down" if found.until_repair else found.summary.replace("at least", "≥")
+    window = found.longest_degradation
+    share = el("small", f"{window.share * 100:.0f} % for {text.seconds(window.length_s)}") if window else None
+    title = "; ".join(filter(None, [str(found), found.degradation]))
+    return el("td", None if found.survives and not found.median_s else words, share, class_=_look(found), title=title)

@@ -21,12 +21,25 @@ from ha.history.comparison import (
     ComparedRow,
     ComparedTopology,
     ComparisonResult,
+    FailureRun,
     MachinePairs,
     PairOutcome,
     UndisturbedRun,
 )
 from ha.report import text
-from ha.report.comparison import REPORT, RESULT, TABLE, advice, measured, problems, report_file, runs, timings_note
+from ha.report.comparison import (
+    REPORT,
+    RESULT,
+    TABLE,
+    Cell,
+    advice,
+    measured,
+    problems,
+    report_file,
+    runs,
+    timings_note,
+    yearly,
+)
 from ha.report.comparison_matrix import lead, matrix, other_groups
 from ha.report.comparison_statements import STATEMENTS, Finding, Statement, examine
 from ha.report.comparison_timelines import anchor, timelines
@@ -59,6 +72,10 @@ _COLUMNS = (
     "requests",
     "failed",
     "report",
+    "outage_at_least_s",
+    "unobserved_s",
+    "longest_degradation_s",
+    "degraded_share",
 )
 
 
@@ -78,13 +95,28 @@ def table(result: ComparisonResult) -> str:
     for run in result.runs:
         about = (run.round + 1, run.topology, run.experiment, run.seed, run.is_short, run.verdict)
         for group, found in run.outages.items():
-            figures = (round(found.longest_s, 6), found.until_repair, found.sent, found.failed)
-            writer.writerow([*about, " ".join(run.machines), group, *figures, report_file(run)])
+            figures = (
+                round(found.longest_s, 6) if found.observed else None,
+                found.until_repair,
+                found.sent,
+                found.failed,
+            )
+            writer.writerow([*about, " ".join(run.machines), group, *figures, report_file(run), *_further(run, group)])
     return file.getvalue()
 
 
+def _further(run: FailureRun, group: str) -> list[float | None]:
+    """The columns after ``report``. The degradation is empty if it was not measured."""
+    found, window = run.outages[group], Cell.of([run], group).longest_degradation
+    if window is not None:
+        degradation: list[float | None] = [round(window.length_s, 6), round(window.share, 4)]
+    else:
+        degradation = [None, None] if found.degraded is None else [0.0, 0.0]
+    return [found.at_least_s, found.unobserved_s, *degradation]
+
+
 def render(result: ComparisonResult) -> str:
-    names = " or ".join(shape.name for shape in result.topologies)
+    names = " or ".join(topology.name for topology in result.topologies)
     return page(f"{names}?", _body(result), styles=[asset("assets", "comparison.css")])
 
 
@@ -96,9 +128,9 @@ def _body(result: ComparisonResult) -> Markup:
         section("Which machines you can lose", _PAIRS, el("div", *map(_pairs, result.pairs), class_="columns"))
         if result.pairs
         else None,
-        section("Downtime in a year", _assumptions(result), _reliability(result)),
+        section("Downtime in a year", f"{yearly(result)} {assumptions(result)}", _reliability(result)),
         section("Cost without a failure", None, _undisturbed(result)),
-        section("What people say, and what we measured", None, _statements(result)),
+        section("Questions that these runs answer", None, _statements(result)),
         section("Limits", None, _limits(result), _environment(result)),
         section("Repeat it", None, _commands(result)),
     )
@@ -107,8 +139,9 @@ def _body(result: ComparisonResult) -> Markup:
 
 
 _TIMELINES = (
-    "The time starts with the fault, which is shaded. A bar is an outage in one full round, and a dot the end of a "
-    "recovery step. Figures are medians. Failed requests are counted over all full rounds."
+    "The time starts with the fault, which is shaded. A red bar is an outage in one full round, and an amber bar a "
+    "degradation. A dot is the end of a recovery step. Figures are medians. Failed requests are counted over all "
+    "full rounds."
 )
 _PAIRS = (
     "Each cell is a simulation: two machines fail at once and do not return. On the diagonal, one machine fails. "
@@ -125,7 +158,7 @@ def _header(result: ComparisonResult) -> Markup:
         "header",
         el(
             "p",
-            el("b", " or ".join(shape.name for shape in result.topologies)),
+            el("b", " or ".join(topology.name for topology in result.topologies)),
             f": {measured(result)}",
             class_="title",
         ),
@@ -183,12 +216,12 @@ def _pair_summary(pairs: MachinePairs) -> str:
 # ---- a year, and a normal day
 
 
-def _assumptions(result: ComparisonResult) -> str:
+def assumptions(result: ComparisonResult) -> str:
+    """What the yearly downtime assumes."""
     failures = result.machine_down * SECONDS_PER_YEAR / result.repair_s
     return (
-        f"Assumes that machines fail independently. Each fails {failures:.3g} times a year, and is down for "
-        f"{text.long_time(result.repair_s)}. The load balancer never fails. A Monte Carlo simulation checks the closed "
-        "form."
+        f"It assumes that each machine fails {failures:.3g} times a year, for {text.long_time(result.repair_s)}. "
+        f"A single load balancer that fails as often adds {text.long_time(failures * result.repair_s)} a year."
     )
 
 
@@ -203,7 +236,11 @@ def _reliability(result: ComparisonResult) -> Markup:
                 (f"{stopped}, Monte Carlo", [text.long_time(one.simulated_s_per_year) for one in found]),
                 ("Probability at any moment", [_odds(one.probability) for one in found]),
             ]
-    return _side_by_side(result, rows)
+    note = (
+        "A Monte Carlo simulation checks the closed form. Cached reads outlast a lost quorum only with the embedded "
+        "API server and load balancer: kubeadm's probes restart an API server without etcd."
+    )
+    return fragment(_side_by_side(result, rows), el("p", note, class_="note"))
 
 
 def _odds(probability: float) -> str:
@@ -225,14 +262,18 @@ _UNDISTURBED: dict[str, tuple[Callable[[UndisturbedRun], float | None], Callable
 
 
 def _undisturbed(result: ComparisonResult) -> Markup:
-    rows = [("Machines of the control plane", [str(shape.control_machines) for shape in result.topologies])]
+    rows = [("Machines of the control plane", [str(topology.control_machines) for topology in result.topologies])]
     if not result.undisturbed:
         note = "Latency, throughput and memory are measured in the real world only."
         return fragment(_side_by_side(result, rows), el("p", note, class_="note"))
     for name, (figure, written) in _UNDISTURBED.items():
         by_topology = [
-            [value for run in result.undisturbed if run.topology == shape.name and (value := figure(run)) is not None]
-            for shape in result.topologies
+            [
+                value
+                for run in result.undisturbed
+                if run.topology == topology.name and (value := figure(run)) is not None
+            ]
+            for topology in result.topologies
         ]
         rows.append((name, [written(median(values)) if values else "—" for values in by_topology]))
     return _side_by_side(result, rows)
@@ -241,7 +282,7 @@ def _undisturbed(result: ComparisonResult) -> Markup:
 def _side_by_side(result: ComparisonResult, rows: Sequence[tuple[str, Sequence[str]]]) -> Markup:
     """Figures with a column for each topology."""
     cells = [[el("th", name, scope="row"), *figure_cells(*figures)] for name, figures in rows]
-    table = grid(["", *(shape.name for shape in result.topologies)], cells, figures_from=1)
+    table = grid(["", *(topology.name for topology in result.topologies)], cells, figures_from=1)
     return el("div", table, class_="side-by-side")
 
 
@@ -256,7 +297,7 @@ def _statements(result: ComparisonResult) -> Markup:
 
 
 def _statement(result: ComparisonResult, one: Statement, found: Finding | None) -> Markup:
-    sources = [fragment(el("a", name, href=address), " ") for name, address in one.sources.items()]
+    sources = [fragment("asked in ", el("a", name, href=address), " ") for name, address in one.sources.items()]
     verdict, figures = "Not measured here", []
     if found is not None:
         verdict, figures = found.verdict, [f"{name}: {figure}" for name, figure in found.figures.items()]
@@ -266,7 +307,7 @@ def _statement(result: ComparisonResult, one: Statement, found: Finding | None) 
         evidence = el("code", f"ha run {one.experiment} --world sim --timings upstream")
     return el(
         "div",
-        el("dt", f"“{one.words}” ", el("small", sources)),
+        el("dt", f"{one.words} ", el("small", sources)),
         el("dd", el("b", verdict), " ", [el("span", line) for line in figures], el("span", evidence)),
     )
 
@@ -279,21 +320,21 @@ def _limits(result: ComparisonResult) -> Markup:
         "All machines share one computer: its processor, kernel and disk. The network is loopback.",
         f"Timings: {result.timings}.{timings_note(result)}",
         "The clusters run without TLS.",
-        "API server, scheduler, controllers and kubelet are small reimplementations.",
-        "Our API server avoids a frozen external etcd member quickly. A real one (1.28) kept using it for 40 s.",
+        "API server, scheduler, controllers and kubelet are reimplementations in Python.",
+        "The embedded API server avoids a frozen or isolated external etcd member. A real one keeps using it.",
     ]
     short = [run.round for run in result.runs if run.is_short]
     if short:
         limits.append(
             f"From round {min(short) + 1} on, rounds are short: they measure only writes and consistent reads, and "
-            "their history is not checked. They miss outages after the failover, such as those during the repair. "
+            "their history is not checked. They miss degradation, and outages after the failover. "
             "An interval from only a few full rounds is too narrow."
         )
     return el("ul", [el("li", limit) for limit in limits])
 
 
 def _environment(result: ComparisonResult) -> Markup:
-    how = [
+    facts = [
         ("started", result.started),
         ("duration", text.long_time(result.duration_s)),
         ("rounds", str(result.rounds)),
@@ -308,7 +349,7 @@ def _environment(result: ComparisonResult) -> Markup:
             "Machine, versions and timings",
             el(
                 "div",
-                el("div", el("h3", "Comparison"), fact_table(how)),
+                el("div", el("h3", "Comparison"), fact_table(facts)),
                 el(
                     "div",
                     el("h3", "Machine and versions"),
@@ -325,11 +366,13 @@ def _commands(result: ComparisonResult) -> Markup:
     """The command of the comparison, and one for each failure and topology."""
     lines = []
     for row in result.rows:
-        possible = [shape for shape in result.topologies if shape.name not in row.obstacles]
-        took_s = [run.took_s for shape in possible for run in runs(result, shape.name, row.experiments[shape.name])]
+        possible = [topology for topology in result.topologies if topology.name not in row.obstacles]
+        took_s = [
+            run.took_s for topology in possible for run in runs(result, topology.name, row.experiments[topology.name])
+        ]
         about = f", about {_rounded_up(max(took_s) / result.pace)} s" if any(took_s) else ""
         lines.append(f"# {row.title}{about}")
-        lines += [_command(result, row, shape) for shape in possible]
+        lines += [_command(result, row, topology) for topology in possible]
     return fragment(
         el("p", f"Everything, in {text.long_time(result.duration_s)}:"),
         el("pre", result.repeat),
@@ -342,16 +385,16 @@ def _rounded_up(value_s: float) -> int:
     return 5 * ceil(value_s / 5)
 
 
-def _command(result: ComparisonResult, row: ComparedRow, shape: ComparedTopology) -> str:
+def _command(result: ComparisonResult, row: ComparedRow, topology: ComparedTopology) -> str:
     """``ha run …``, with the program as in the command of the comparison."""
     words = shlex.split(result.repeat)
     program = words[: words.index("ha") + 1] if "ha" in words else ["ha"]
     options = {
-        "--chaos": row.experiments[shape.name],
+        "--chaos": row.experiments[topology.name],
         "--engine": result.engine,
         "--load-balancer": "haproxy" if "haproxy" in result.versions else None,
         "--timings": result.timings if result.timings in PRESETS else None,
         "--world": "sim" if result.world == "sim" else None,
     }
     given = [word for option, value in options.items() if value is not None for word in (option, value)]
-    return shlex.join([*program, "run", shape.source or shape.name, *given])
+    return shlex.join([*program, "run", topology.source or topology.name, *given])

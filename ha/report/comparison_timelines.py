@@ -8,7 +8,7 @@ from statistics import median
 
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, Difference, FailureRun
 from ha.report import text
-from ha.report.comparison import LED_ETCD, Cell, cell, full_runs
+from ha.report.comparison import Cell, cell, full_runs
 from ha.report.lanes import Lane, Segment, Span
 from ha.report.markup import Markup, el, fragment, grid
 from ha.report.strips import moments
@@ -29,8 +29,8 @@ def timelines(result: ComparisonResult) -> Markup:
 
 
 def _failure(result: ComparisonResult, row: ComparedRow) -> Markup:
-    stopped = {cell(result, row, shape.name).until_repair for shape in result.topologies}
-    summaries = [f"{shape.name}: {_summary(result, row, shape)}" for shape in result.topologies]
+    stopped = {cell(result, row, topology.name).until_repair for topology in result.topologies}
+    summaries = [f"{topology.name}: {_summary(result, row, topology)}" for topology in result.topologies]
     return el(
         "details",
         el("summary", el("b", row.title), " ", el("span", " · ".join(summaries), class_="muted")),
@@ -40,13 +40,14 @@ def _failure(result: ComparisonResult, row: ComparedRow) -> Markup:
     )
 
 
-def _summary(result: ComparisonResult, row: ComparedRow, shape: ComparedTopology) -> str:
-    return "not possible" if shape.name in row.obstacles else cell(result, row, shape.name).summary
+def _summary(result: ComparisonResult, row: ComparedRow, topology: ComparedTopology) -> str:
+    return "not possible" if topology.name in row.obstacles else cell(result, row, topology.name).summary
 
 
 def _timeline(result: ComparisonResult, row: ComparedRow) -> Markup:
     by_topology = {
-        shape.name: full_runs(result, shape.name, row.experiments[shape.name]) for shape in result.topologies
+        topology.name: full_runs(result, topology.name, row.experiments[topology.name])
+        for topology in result.topologies
     }
     every = [run for found in by_topology.values() for run in found if run.outages]
     if not every:
@@ -54,7 +55,7 @@ def _timeline(result: ComparisonResult, row: ComparedRow) -> Markup:
     span = Span(0.0, max(map(_end_s, every)), 0.0)
     measured = [group for group in text.GROUPS if any(group in run.outages for run in every)]
     groups = [group for group in measured if group == "write" or any(_is_stopped(run, group) for run in every)]
-    blocks = [_topology(row, shape, by_topology[shape.name], groups, span) for shape in result.topologies]
+    blocks = [_topology(row, topology, by_topology[topology.name], groups, span) for topology in result.topologies]
     return fragment(
         el("div", blocks, axis(span), class_="timeline"),
         _figures(result, row, measured),
@@ -63,7 +64,7 @@ def _timeline(result: ComparisonResult, row: ComparedRow) -> Markup:
 
 def _figures(result: ComparisonResult, row: ComparedRow, groups: Sequence[str]) -> Markup:
     """A table of outages and failed requests by operation group, and the time to full redundancy."""
-    names = [shape.name for shape in result.topologies]
+    names = [topology.name for topology in result.topologies]
     differences = {one.group: one for one in result.differences if one.title == row.title}
     rows = [
         [
@@ -83,13 +84,14 @@ def _group_cost(result: ComparisonResult, row: ComparedRow, topology: str, group
     full = Cell.of(full_runs(result, topology, row.experiments[topology]), group).outages
     failed, sent = sum(one.failed for one in full), sum(one.sent for one in full)
     counts = el("small", f"{text.count(failed)} of {text.count(sent)} failed") if full else None
-    return el("td", str(cell(result, row, topology, group)), " ", counts)
+    found = cell(result, row, topology, group)
+    return el("td", str(found), " ", el("small", found.degradation) if found.degradation else None, counts)
 
 
 def _interval(result: ComparisonResult, row: ComparedRow, found: Difference | None) -> str:
     if found is None:
         return "too few rounds"
-    if any(cell(result, row, shape.name, found.group).until_repair for shape in result.topologies):
+    if not all(cell(result, row, topology.name, found.group).survives for topology in result.topologies):
         return "depends on the repair"
     if not found.low_s and not found.high_s:
         return "none"
@@ -109,26 +111,26 @@ def _redundancy(found: Sequence[FailureRun]) -> str:
 
 
 def _is_stopped(run: FailureRun, group: str) -> bool:
-    return group in run.outages and run.outages[group].longest_s > 0
+    return group in run.outages and bool(run.outages[group].windows or run.outages[group].degraded)
 
 
 def _end_s(run: FailureRun) -> float:
     """Return the time of the last fault, outage or phase that is drawn."""
-    windows = [window for outage in run.outages.values() for window in outage.windows]
+    windows = [window for outage in run.outages.values() for window in [*outage.windows, *(outage.degraded or [])]]
     marks_s = [taken_s for phase, taken_s in run.recovery_s.items() if phase in _PHASES]
     return max([window.end_s for window in [*run.faults, *windows]] + marks_s)
 
 
 def _topology(
     row: ComparedRow,
-    shape: ComparedTopology,
+    topology: ComparedTopology,
     found: Sequence[FailureRun],
     groups: Sequence[str],
     span: Span,
 ) -> Markup:
-    heading = el("div", el("h3", shape.name), el("span", _machines_hit(found), class_="muted"), class_="lane")
-    if shape.name in row.obstacles:
-        return el("div", heading, el("p", f"Not possible: {row.obstacles[shape.name]}"), class_="lane-group")
+    heading = el("div", el("h3", topology.name), el("span", _machines_hit(found), class_="muted"), class_="lane")
+    if topology.name in row.obstacles:
+        return el("div", heading, el("p", f"Not possible: {row.obstacles[topology.name]}"), class_="lane-group")
     lanes = [
         draw_lane(
             _outages(group, found, span),
@@ -166,15 +168,17 @@ def _figure(words: str) -> Markup:
 
 
 def _machines_hit(found: Sequence[FailureRun]) -> str:
-    """``hit control-plane-2 ★``, with the number of rounds if they differ."""
-    hit = Counter(", ".join(run.machines) + (LED_ETCD if run.hit_leader else "") for run in found if run.machines)
+    """``hit control-plane-2 (with the etcd leader)``, with the number of rounds if they differ."""
+    hit = Counter(
+        ", ".join(run.machines) + (" (with the etcd leader)" if run.hit_leader else "") for run in found if run.machines
+    )
     if len(hit) > 1:
-        return "hit " + "; ".join(f"{names} ({text.plural(n, 'round')})" for names, n in hit.items())
+        return "hit " + "; ".join(f"{names} in {text.plural(n, 'round')}" for names, n in hit.items())
     return f"hit {next(iter(hit))}" if hit else ""
 
 
 def _outages(group: str, found: Sequence[FailureRun], span: Span) -> Lane:
-    """A thin line, with a layer for the outages of each round."""
+    """A thin line, with a layer for the outages and degradations of each round."""
     measured = [(run, run.outages[group]) for run in found if group in run.outages]
     line = [Segment(start_s=0.0, end_s=span.end_s, state="good", title="served")] if measured else []
     bars = [
@@ -182,10 +186,21 @@ def _outages(group: str, found: Sequence[FailureRun], span: Span) -> Lane:
             start_s=max(0.0, window.start_s),
             end_s=window.end_s,
             state="bad",
-            title=f"Round {run.round + 1}: none for {text.seconds(window.end_s - window.start_s)}",
+            title=f"Round {run.round + 1}: none for {text.seconds(window.length_s)}",
             layer=layer,
         )
         for layer, (run, outage) in enumerate(measured)
         for window in outage.windows
     ]
-    return Lane(text.GROUPS[group], line + bars, layers=max(1, len(measured)))
+    degraded = [
+        Segment(
+            start_s=max(0.0, window.start_s),
+            end_s=window.end_s,
+            state="part",
+            title=f"Round {run.round + 1}: {text.degradation(group, window)}",
+            layer=layer,
+        )
+        for layer, (run, outage) in enumerate(measured)
+        for window in outage.degraded or []
+    ]
+    return Lane(text.GROUPS[group], line + degraded + bars, layers=max(1, len(measured)))

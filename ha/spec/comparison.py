@@ -10,10 +10,11 @@ from msgspec import Meta, field
 
 from ha.spec import rules
 from ha.spec.benchmarks import TIMINGS, Benchmark, below
+from ha.spec.faults import INSTANT
 from ha.spec.model import Expect, Experiment, Scenario, Topology, Workload
 from ha.spec.override import fit_timings, override_topology, scale_times
 from ha.spec.problems import Problems, Report, report_duplicates
-from ha.spec.timings import nearest_preset, time_factor
+from ha.spec.timings import Timings, nearest_preset, time_factor
 from ha.spec.vocabulary import Engine, TimingsPreset, WorldName
 from ha.spec.workloads import WORKLOADS, check_workload_fields
 
@@ -25,6 +26,11 @@ _UNDISTURBED_S = {"real": 1.3, "sim": 0.5}
 """How long the clients run before the first fault, with fast timings. Real processes are slow at first."""
 _OBSERVE_S = 0.05
 """Interval at which the cluster is observed, with fast timings."""
+
+_MARGIN = 1.05
+"""An outage begins a little after its fault, so the fault must be longer than a takeover."""
+_ROLLOUT_S = 1.0
+"""A rollout on a healthy cluster takes less."""
 
 
 class ComparedFailure(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -74,7 +80,8 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Meta(
             gt=0,
             le=10,
-            description="Factor for the times of the experiments. Shorter failures allow more rounds.",
+            description="Factor for the times of the experiments. Shorter failures allow more rounds. It does not "
+            "shorten a fault below the time of a takeover and a rollout.",
         ),
     ] = 1.0
     full_rounds: Annotated[
@@ -117,7 +124,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             msgspec.structs.replace(one, rate_per_s=None if one.pace_per_s is None else one.pace_per_s * rate_factor)
             for one in self.workloads
         ]
-        paced = scale_times(fit_timings(experiment, shape), self.pace)
+        paced = _paced(fit_timings(experiment, shape), self.pace, _MARGIN * takeover_s(shape.timings, "rollout"))
         compared = msgspec.structs.replace(
             _begin_faults_at(paced, _UNDISTURBED_S[self.world] * slower),
             workloads=workloads,
@@ -157,6 +164,36 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             if all(obstacles):
                 message = f"no failure can be injected into {shape.name!r}: {obstacles[0]}"
                 report(f"of[{i}]", message, allowed="a topology with a control plane")
+
+
+def takeover_s(timings: Timings, group: str, *, pods_lost: bool = False) -> float:
+    """Return the time within which an operation group recovers by itself from a failure that the cluster survives.
+
+    Only a longer outage shows that a repair is needed. `pods_lost`: the failure hit a node that runs Pods.
+    """
+    failover_s = 2 * (timings.etcd_election + timings.load_balancer_check)
+    api_s = failover_s + timings.store_request_timeout + timings.client_timeout
+    if group in ("write", "read", "cached-read"):
+        return api_s
+    controllers_s = api_s + timings.lease_duration + 2 * timings.lease_retry_period + _ROLLOUT_S
+    eviction_s = timings.node_monitor_grace + timings.node_monitor_period + timings.pod_eviction_toleration
+    return controllers_s + (eviction_s if pods_lost else 0.0)
+
+
+def _paced(experiment: Experiment, pace: float, fault_s_min: float) -> Experiment:
+    """Scale the times by `pace`, but shorten no fault below `fault_s_min`.
+
+    All faults get the same factor, so they keep their order. The time after the last repair is scaled by `pace`.
+    """
+    held = [one for one in experiment.faults if one.fault not in INSTANT]
+    lengths_s = [experiment.duration_s - one.at_s if one.for_s is None else one.for_s for one in held]
+    factor = max([pace, *(min(1.0, fault_s_min / length_s) for length_s in lengths_s if length_s > 0)])
+    scaled = scale_times(experiment, factor)
+    if factor == pace or any(one.for_s is None for one in held) or any(one.every_s for one in experiment.faults):
+        return scaled
+    repaired_s = max(one.at_s + (one.for_s or 0.0) for one in experiment.faults)
+    duration_s = repaired_s * factor + (experiment.duration_s - repaired_s) * pace
+    return msgspec.structs.replace(scaled, duration_s=round(duration_s, 9))
 
 
 def _begin_faults_at(experiment: Experiment, start_s: float) -> Experiment:

@@ -19,4 +19,4 @@ async def test_cluster_recovers_between_the_failures_of_a_round(tmp_path: Path) 
     faults = [msgspec.structs.replace(fault, at_s=0.0) for fault in scenario.experiment.faults]  # no warm-up
     scenario = msgspec.structs.replace(scenario, experiment=msgspec.structs.replace(scenario.experiment, faults=faults))
     runs = await short_rounds.run_real([scenario, scenario], 0, tmp_path)
-    assert [(run.verdict, run.outages["write"].until_repair) for run in runs] == [("pass", False)] * 2
+    assert [(run.verdict, run.outages["write"].recovered) for run in runs] == [("inconclusive", True)] * 2

@@ -47,12 +47,13 @@ def test_each_failure_runs_once_per_topology_and_round(compared: ComparisonResul
     assert sorted((run.round, run.topology) for run in compared.runs) == [
         (i, topology) for i in (0, 1) for topology in ("single-node", "single-node-external")
     ]
-    assert {run.verdict for run in compared.runs} == {"pass"}
+    assert {(run.is_short, run.verdict) for run in compared.runs} == {(False, "pass"), (True, "inconclusive")}
 
 
 def test_power_cut_stops_writes_until_the_machines_are_back(compared: ComparisonResult) -> None:
     for run in compared.runs:
-        assert run.outages["write"].until_repair
+        assert not run.outages["write"].recovered
+        assert run.outages["write"].until_repair != run.is_short
         assert run.is_short == (run.round == 1)
         if not run.is_short:
             assert run.outages["write"].longest_s >= run.faults[0].end_s
@@ -62,9 +63,9 @@ def test_power_cut_stops_writes_until_the_machines_are_back(compared: Comparison
 def test_other_runs_settle_their_statements(compared: ComparisonResult) -> None:
     experiments = {run.experiment for run in compared.other_runs}
     assert {one.experiment: examine(one, compared).verdict for one in STATEMENTS if one.experiment in experiments} == {
-        "lose-one-of-two": "Does not hold",
-        "lose-two-of-five": "Holds",
-        "kill-worker": "Does not hold",
+        "lose-one-of-two": "No",
+        "lose-two-of-five": "Yes",
+        "kill-worker": "No",
     }
 
 

@@ -21,12 +21,13 @@ def failovers() -> list[FailureRun]:
 
 
 def test_each_round_measures_another_election(failovers: list[FailureRun]) -> None:
-    assert all(run.verdict == "pass" and run.hit_leader and not run.outages["write"].until_repair for run in failovers)
+    assert all(run.hit_leader and run.outages["write"].recovered for run in failovers)
     assert len({run.outages["write"].longest_s for run in failovers}) > 3
 
 
 def test_earlier_failures_do_not_affect_a_round(failovers: list[FailureRun]) -> None:
     quorum, restarts, failover = simulate(["lose-quorum-and-recover", "rolling-restart", "kill-etcd-leader"], 1)
-    assert quorum.outages["write"].until_repair
+    assert quorum.outages["write"].at_least_s
+    assert not quorum.outages["write"].until_repair, "the end of a short round is not a repair"
     assert len(restarts.machines) == len(restarts.faults) == 3
     assert failover == failovers[0]

@@ -8,7 +8,8 @@ from pathlib import Path
 import msgspec
 
 from ha.cli.parser import parser
-from ha.history.comparison import ComparisonResult, FailureRun
+from ha.history.comparison import ComparisonResult, FailureRun, GroupOutage
+from ha.history.result import DegradedWindow
 from ha.report import comparison_page
 from ha.report.comparison import Cell, advice
 from tests.unit.report.compared import FAILURES, ROUNDS, comparison
@@ -211,3 +212,14 @@ def test_files_hold_the_same_runs(tmp_path: Path) -> None:
         ("stacked-3", "write", "True"),
         ("external-3", "service", "False"),
     }
+
+
+def test_degradation_is_in_the_page_and_the_table() -> None:
+    window = DegradedWindow(start_s=0.0, end_s=40.0, requests=300, failed=100, slow=0)
+    degraded = GroupOutage(longest_s=0.0, until_repair=False, sent=300, failed=100, degraded=[window])
+    runs = changed("Lose one control plane", "external-3", outages={"write": degraded, "read": degraded})
+    writes, _, others = page(runs=runs).words.partition("What else stops")
+    assert "33 % of writes failed for 40.0 s" in writes
+    assert "33 % for 40.0 s" in others
+    lines = csv.DictReader(comparison_page.table(msgspec.structs.replace(RESULT, runs=runs)).splitlines())
+    assert {(line["longest_degradation_s"], line["degraded_share"]) for line in lines} == {("40.0", "0.3333"), ("", "")}
