@@ -1,4 +1,4 @@
-"""The generated pages of the documentation: the reference, and the answer to "stacked or external etcd?".
+"""The generated pages of the documentation: the reference, and the published measurements.
 
 ``python -m ha.manual`` writes them to ``docs``. A test compares the committed pages with the output.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from ha.manual import catalogue, commands, comparison, faults, files, mutants
+from ha.manual import benchmarks, catalogue, commands, comparison, faults, files, mutants
 
 __all__ = ["PAGES"]
 
@@ -18,6 +18,7 @@ PAGES: Mapping[str, Callable[[], str]] = {
     "reference/faults.md": faults.markdown,
     "reference/files.md": files.markdown,
     "reference/mutants.md": mutants.markdown,
+    "explanation/benchmarks.md": benchmarks.markdown,
     "explanation/stacked-or-external.md": comparison.markdown,
     **{f"comparisons/{name}/report.html": partial(comparison.report, name) for name in comparison.RECORDED},
     **{f"comparisons/{name}/comparison.csv": partial(comparison.data, name) for name in comparison.RECORDED},

@@ -1,48 +1,23 @@
-"""The page "Stacked or external etcd?", from three recorded comparisons in ``docs/comparisons``.
+"""The page "Stacked or external etcd?", from the comparisons in ``docs/comparisons``.
 
-Two were measured with fast timings: on the real etcd, and on the embedded store. The third was simulated with the
-default timings of Kubernetes and etcd.
+One was measured on the real etcd with fast timings. The other was simulated with the default timings of Kubernetes and
+etcd. ``docs/publish.py`` replaces them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from statistics import median
 
 import msgspec
 
-from ha.history.comparison import ComparisonResult
+from ha.history.benchmark import BenchmarkResult
+from ha.history.comparison import ComparedRow, ComparisonResult
 from ha.report import comparison, comparison_page, text
 
-RECORDED = MEASURED, EMBEDDED, SIMULATED = "real-etcd", "embedded-store", "default-timings"
-"""The recorded comparisons. ``docs/publish_comparison.py`` replaces them."""
+RECORDED = MEASURED, SIMULATED = "real-etcd", "default-timings"
 _DIRECTORY = Path(__file__).parents[2] / "docs" / "comparisons"
-
-_UPSTREAM = [
-    ("Lose the etcd leader's machine", "stacked-3", 1.54, "1"),
-    ("Lose the etcd leader's machine", "external-3", 1.54, "1"),
-    ("Lose a control plane and an etcd member", "external-3", 1.57, "1"),
-    ("Freeze the etcd leader's machine", "stacked-3", 1.61, "1"),
-    ("Lose one control plane", "external-3", 0.07, "2"),
-    ("Lose two control planes", "external-3", 0.11, "2"),
-    ("Freeze the etcd leader's machine", "external-3", 40.0, "3"),
-]
-"""Failure, topology, the median outage of writes in seconds on a real control plane, and the number in `_REASONS`."""
-_REASONS = [
-    (
-        "Both wait for an election. The real cluster had four writers, and each waited 1.5 s for a lost request. A "
-        "shorter timeout saved 0.1 to 0.4 s there. Our writers are so many that one is always free."
-    ),
-    (
-        "There the API server was killed, so its connections failed at once. A simulated machine goes silent. Requests "
-        "to it hang until the load balancer notices, and the next request comes only 83 ms later."
-    ),
-    (
-        "**Here our figure is too optimistic.** A real API server keeps using a frozen member until the keepalive of "
-        "gRPC fails. For 40 s, writes fell from 120 to 5 per second. Our API server changes to another member."
-    ),
-]
 
 
 def markdown() -> str:
@@ -64,117 +39,99 @@ def _load(name: str) -> ComparisonResult:
 
 
 def table(result: ComparisonResult) -> Iterator[str]:
-    """The longest time without a successful write, as rows of Markdown."""
+    """The outage and the degradation of writes, as rows of Markdown."""
     heads = [f"{one.name} ({comparison.machines(one)})" for one in result.topologies]
-    yield from _rows(["", *heads], ([row.title, *_cells(result, row.title)] for row in result.rows))
+    rows = ([row.title, *(_cell(result, row, one.name) for one in result.topologies)] for row in result.rows)
+    return table_rows(["", *heads], rows)
 
 
-def _cells(result: ComparisonResult, title: str) -> list[str]:
-    row = next(row for row in result.rows if row.title == title)
-    cells = [comparison.cell(result, row, one.name) for one in result.topologies]
-    return [
-        "not measured" if one.name in row.obstacles else f"**{found}**" if found.until_repair else str(found)
-        for one, found in zip(result.topologies, cells, strict=True)
-    ]
+def _cell(result: ComparisonResult, row: ComparedRow, topology: str) -> str:
+    if topology in row.obstacles:
+        return "not measured"
+    found = comparison.cell(result, row, topology)
+    return "; ".join(filter(None, [f"**{found}**" if found.until_repair else str(found), found.degradation]))
 
 
-def _rows(heads: Sequence[str], rows: Iterator[list[str]] | Sequence[list[str]]) -> Iterator[str]:
+def table_rows(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]:
+    """Format a table as lines of Markdown."""
     yield f"| {' | '.join(heads)} |"
     yield "|" + "---|" * len(heads)
     for row in rows:
         yield f"| {' | '.join(row)} |"
 
 
-def _page(measured: ComparisonResult, embedded: ComparisonResult, simulated: ComparisonResult) -> Iterator[str]:
+def provenance(result: ComparisonResult | BenchmarkResult) -> str:
+    """When, where and with which programs a result was measured."""
+    machine = result.machine
+    programs = [f"Python {machine.python}"]
+    programs += [f"{name} {result.versions[name]}" for name in ("etcd", "haproxy") if name in result.versions]
+    return (
+        f"Measured on {result.started[:10]} at commit `{result.commit}`, on {text.plural(machine.cores, 'core')} with "
+        f"{machine.memory_bytes / 2**30:.0f} GiB ({machine.system}; {', '.join(programs)})."
+    )
+
+
+def _page(measured: ComparisonResult, simulated: ComparisonResult) -> Iterator[str]:
     yield from ["# Stacked or external etcd?", "", '<!-- Generated by "python -m ha.manual"; do not edit -->', ""]
-    for sentence in comparison.advice(measured):
-        yield from [f"**{sentence}**", ""]
+    for i, sentence in enumerate(comparison.advice(measured)):
+        yield from [sentence if i else f"**{sentence}**", ""]
     yield from [
-        f"How long clients could not write, {comparison.measured(measured)}, on {measured.started[:10]}:",
+        f"How long clients could not write, {comparison.measured(measured)}:",
         "",
         *table(measured),
         "",
-        "- *No outage*: in most rounds, no gap between two writes reached 100 ms. *max* is the worst round.",
-        "- Failovers also depend on the speed of the machine. Medians of two runs have differed by 40 ms.",
-        "- The yearly figure assumes that each machine fails four times a year, and that a repair takes four hours.",
-        "- **A frozen external member disrupts a real kube-apiserver much longer** than ours:",
-        "  [few writes succeed for 40 s](#beside-a-real-control-plane).",
+        f"**{comparison.EMBEDDED}** {comparison.REAL_API_SERVER}",
         "",
-        f"[The evidence](../comparisons/{MEASURED}/report.html): every run, what else stopped, which machines each",
-        "failure hit, every pair of machines that you can lose, and what people say about it.",
-        *_data(MEASURED),
+        "- *No outage*: in most rounds, no write waited 100 ms without a success. *max* is the worst round.",
+        "- *Down until repair*: the outage outlasted the time in which the cluster recovers by itself.",
+        "- A share of failed or slow writes is the longest degradation in a",
+        "  [full round](../how-to/compare.md#full-and-short-rounds).",
         "",
-        "## With the embedded store",
+        f"{comparison.yearly(measured)} {comparison_page.assumptions(measured)}",
         "",
-        f"The same failures, {comparison.measured(embedded)}.",
-        "Its members start an election as soon as the leader's connection closes, so a killed leader costs less.",
-        "",
-        *table(embedded),
-        "",
-        f"[The evidence](../comparisons/{EMBEDDED}/report.html).",
-        *_data(EMBEDDED),
+        *_evidence(MEASURED, measured),
         "",
         "## With the default timings",
         "",
-        "The tables above have timeouts of a tenth of the defaults, so that many failures fit into minutes. With the",
-        "defaults of Kubernetes and etcd, failovers last longer, and the same failures stop the same clusters:",
-        f"{comparison.measured(simulated)}.",
+        "The table above has timeouts of a tenth of the defaults. With the defaults of Kubernetes and etcd, failovers",
+        f"last longer. This table shows the {comparison.measured(simulated)}:",
         "",
         *table(simulated),
         "",
         *_slow_recovery(simulated),
         "",
-        f"[The evidence](../comparisons/{SIMULATED}/report.html).",
-        *_data(SIMULATED),
+        *_evidence(SIMULATED, simulated),
         "",
-        "## Beside a real control plane",
-        "",
-        "The same failures on kube-apiserver 1.28 and etcd 3.4 behind HAProxy, with the default timings:",
-        "",
-        *_beside_upstream(simulated),
-        "",
-        *(f"{number}. {reason}" for number, reason in enumerate(_REASONS, 1)),
-        "",
-        "## Repeat it",
+        "`uv run python docs/publish.py comparisons` renews this page.",
+        "[Compare other topologies](../how-to/compare.md) with `ha compare`.",
+    ]
+
+
+def _evidence(name: str, result: ComparisonResult) -> list[str]:
+    folder = f"../comparisons/{name}"
+    full = len({run.round for run in result.runs if not run.is_short})
+    return [
+        f"[The report]({folder}/report.html) has every run, what else stopped, and which machines you can lose.",
+        f"Data: [JSON]({folder}/{comparison.RESULT}), [CSV]({folder}/{comparison.TABLE}).",
+        f"Full rounds, with all clients and checkers: {full} of {result.rounds}.",
+        provenance(result),
         "",
         "```sh",
-        *(f"uv run {_command(one)}   # {text.long_time(one.duration_s)}" for one in (measured, embedded, simulated)),
+        f"uv run {result.repeat}   # {text.long_time(result.duration_s)}",
         "```",
-        "",
-        "[How to compare other topologies](../how-to/compare.md)",
     ]
 
 
-def _data(name: str) -> list[str]:
-    files = (comparison.RESULT, comparison.TABLE)
-    return ["Data: " + ", ".join(f"[{file}](../comparisons/{name}/{file})" for file in files) + "."]
-
-
-def _slow_recovery(simulated: ComparisonResult) -> list[str]:
+def _slow_recovery(simulated: ComparisonResult) -> Iterator[str]:
     """Describe the recovery steps that take much longer than an election."""
-    takeover_s = median(
+    takeovers_s = [
         run.recovery_s["controller_manager_takeover"]
         for run in simulated.runs
-        if "controller_manager_takeover" in run.recovery_s and not run.outages["write"].until_repair
-    )
+        if "controller_manager_takeover" in run.recovery_s and "write" in run.outages and run.outages["write"].recovered
+    ]
     worker_s = next(run.recovery_s for run in simulated.other_runs if run.experiment == "kill-worker")
-    return [
-        "Other steps take much longer than an election, wherever etcd runs:",
-        "",
-        f"- Another controller-manager takes over after {takeover_s:.0f} s (a real one: 16 to 18 s).",
-        f"- A dead worker is NotReady after {worker_s['node_not_ready']:.0f} s (50 s after its last heartbeat).",
-        f"- Its Pods run elsewhere after {worker_s['pods_running_elsewhere']:.0f} s.",
-    ]
-
-
-def _beside_upstream(simulated: ComparisonResult) -> Iterator[str]:
-    by_title = {row.title: row for row in simulated.rows}
-    rows = [
-        [title, name, text.seconds(real_s), comparison.cell(simulated, by_title[title], name).summary, reason]
-        for title, name, real_s, reason in _UPSTREAM
-    ]
-    yield from _rows(["median outage of writes", "topology", "real", "simulated", "see note"], rows)
-
-
-def _command(result: ComparisonResult) -> str:
-    return result.repeat[result.repeat.index("ha compare") :]
+    yield from ["Other steps take much longer than an election, wherever etcd runs:", ""]
+    if takeovers_s:
+        yield f"- Another controller-manager takes over after {median(takeovers_s):.0f} s."
+    yield f"- A dead worker is NotReady after {worker_s['node_not_ready']:.0f} s."
+    yield f"- Its Pods run elsewhere after {worker_s['pods_running_elsewhere']:.0f} s."
