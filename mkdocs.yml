@@ -28,6 +28,8 @@ nav:
       - Read a report: tutorials/read-a-report.md
       - Write an experiment: tutorials/write-an-experiment.md
   - How-to guides:
+      - Install: how-to/install.md
+      - Upgrade: how-to/upgrade.md
       - Watch a cluster, and break it: how-to/live.md
       - Use kubectl on a cluster: how-to/kubectl.md
       - Run commands in Pods: how-to/pods.md
@@ -40,6 +42,7 @@ nav:
       - Search for bugs: how-to/fuzz.md
       - Check a recorded history: how-to/check-a-history.md
       - Run in CI: how-to/ci.md
+      - Troubleshoot: how-to/troubleshooting.md
   - Reference:
       - Commands: reference/commands.md
       - Files: reference/files.md
@@ -48,14 +51,15 @@ nav:
       - Results and exit codes: reference/results.md
       - Planted bugs: reference/mutants.md
   - Explanation:
-      - Architecture: explanation/architecture.md
       - The two worlds: explanation/worlds.md
       - Questions of operators: explanation/questions.md
-      - How fast is the store?: explanation/store-throughput.md
+      - Benchmarks: explanation/benchmarks.md
+      - The store benchmark: explanation/store-throughput.md
       - Checkers: explanation/checkers.md
       - The search: explanation/search.md
       - TLS: explanation/tls.md
-      - Limits: explanation/limits.md
+      - Limits that affect verdicts: explanation/limits.md
+      - Limits of the Kubernetes API: explanation/kubernetes-limits.md
       - Decisions: explanation/decisions.md
   - Contributing:
       - Glossary: contributing/glossary.md
