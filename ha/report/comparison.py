@@ -213,8 +213,8 @@ def _exception(result: ComparisonResult, small: ComparedTopology, large: Compare
     titles = [
         title[0].lower() + title[1:] for title, (own, other) in costs.items() if own.until_repair and other.survives
     ]
-    if not titles and any(own.is_undecided and own.outages and other.survives for own, other in costs.values()):
-        return f"Some faults were too short to show whether {small.name} needs a repair where {large.name} recovers."
+    if not titles and any(own.is_undecided and own.outages and not other.until_repair for own, other in costs.values()):
+        return f"Some faults were too short to show whether {small.name} needs a repair."
     if not titles:
         return f"No measured failure justifies the additional machines of {large.name}."
     return (

@@ -2,13 +2,17 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from ha.bench.comparison import compare
+from ha.bench.outages import summarize
+from ha.experiment.simulation import run_scenario
 from ha.history.comparison import ComparisonResult
 from ha.report.comparison_statements import STATEMENTS, examine
-from ha.spec.comparison import Comparison
-from ha.spec.load import load
+from ha.spec import Workload
+from ha.spec.comparison import ComparedFailure, Comparison
+from ha.spec.load import load, load_benchmark
 from tests.unit.bench.test_measure import Listener
 
 FILE = """\
@@ -81,3 +85,17 @@ def test_only_cached_reads_work_without_etcd(compared: ComparisonResult) -> None
         ("single-node-external", "control-plane-1", "etcd-1"): [],
         ("single-node-external", "etcd-1", "etcd-1"): ["cached-read"],
     }
+
+
+@pytest.mark.slow
+def test_rollouts_resume_while_two_control_planes_are_down() -> None:
+    """With external etcd, the takeover is slow enough to be mistaken for an outage until repair."""
+    spec = load_benchmark("stacked-or-external")
+    assert isinstance(spec, Comparison)
+    rollouts = [Workload(type="rollout", replicas=1, rate_per_s=4.0), Workload(type="create", rate_per_s=10.0)]
+    spec = msgspec.structs.replace(spec, world="sim", workloads=rollouts)
+    scenario = spec.scenario(spec.shapes[1], ComparedFailure(title="Two", experiment="lose-two-control-planes"))
+    run, _ = run_scenario(scenario, seed=1)
+    found = summarize(run, scenario, 0).outages["rollout"]
+    assert found.longest_s > 1, "the active controller-manager or scheduler was hit"
+    assert found.recovered
