@@ -13,9 +13,17 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from ha.history.result import NodeRecord
+from ha.history import FaultEvent
+from ha.history.result import FaultRecord, NodeRecord
 
 _NEEDS_STORE = ("kube-scheduler", "kube-controller-manager", "cloud-controller-manager")
+
+
+def hit_nodes(fault: FaultEvent | FaultRecord, component: str, nodes: Sequence[NodeRecord]) -> list[str]:
+    """Return the nodes on which a fault hits a component: its process, its whole node, or the links that it needs."""
+    if fault.links:
+        return cut_off(component, nodes, set(fault.links))
+    return [node for node in fault.nodes if not fault.processes or f"{node}/{component}" in fault.processes]
 
 
 def cut_off(component: str, nodes: Sequence[NodeRecord], links: Collection[tuple[str, str]]) -> list[str]:

@@ -37,7 +37,7 @@ from math import inf
 
 from ha.check.availability import FLOOR_S, unavailability
 from ha.check.pods import is_replaceable
-from ha.check.reachability import cut_off
+from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.history import (
     BackendChange,
@@ -104,7 +104,7 @@ class _Injection:
 
     def hits(self, component: str) -> list[str]:
         """The nodes on which the fault hits a component."""
-        return _hits(self.fault, component, self.nodes)
+        return hit_nodes(self.fault, component, self.nodes)
 
     def before(self) -> Iterator[Event]:
         return (event for event in self.events if event.at_s <= self.fault.at_s)
@@ -119,14 +119,6 @@ class _Injection:
 
 class _NotReachedError(Exception):
     """The phase applies, but did not end."""
-
-
-def _hits(fault: FaultEvent, component: str, nodes: Sequence[NodeRecord]) -> list[str]:
-    if fault.links:
-        return cut_off(component, nodes, set(fault.links))
-    if not fault.processes:
-        return fault.nodes
-    return [node for node in fault.nodes if f"{node}/{component}" in fault.processes]
 
 
 def _recover(injection: _Injection) -> Recovery:
@@ -160,7 +152,7 @@ def _watched_until(injection: _Injection, phase: str, end_s: float) -> tuple[flo
     obstacles = [
         (one.at_s, "interrupted by the next fault")
         for one in injection.later()
-        if phase in _PHASES_OF.get(one.fault, ()) and hit & set(_hits(one, component, injection.nodes))
+        if phase in _PHASES_OF.get(one.fault, ()) and hit & set(hit_nodes(one, component, injection.nodes))
     ]
     if phase == "load_balancer_detection":
         obstacles += [

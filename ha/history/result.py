@@ -90,6 +90,11 @@ class Unavailability(msgspec.Struct, frozen=True, kw_only=True):
     unobserved: list[Window] = []
     """Times in which no request was due. They are neither outages nor healthy."""
 
+    @property
+    def bound_s(self) -> float:
+        """No outage was longer than this, whether or not it was seen."""
+        return max(self.threshold_s or 0.0, self.longest_possible_s or 0.0, self.longest_s)
+
 
 class DegradedWindow(Window, frozen=True):
     """An interval with requests that failed or were slow. It counts the requests that were due in it."""
@@ -121,6 +126,10 @@ class Degradation(msgspec.Struct, frozen=True, kw_only=True):
     """The last episode ended only with the load, so it may have been longer."""
     slow_s: float
     """A request is slow if its response came this long after it was due."""
+
+    def is_open(self, window: Window) -> bool:
+        """Report whether a window was not over when the load ended."""
+        return self.open_ended and window.end_s == self.episodes[-1].end_s
 
 
 class Recovery(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,48 +1,51 @@
 """The finding of a run in one sentence: the headline of the report, and the verdict in the terminal.
 
-It answers what an operator asks first: what failed, or how long requests failed and which fault was the cause. The
-sentence is derived from the result and the recorded events alone.
+It answers what an operator asks first: which check or limit failed, or what the clients suffered and which fault was
+the cause. The sentence is derived from the result and the recorded observations alone.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from math import inf
+from typing import NamedTuple
 
+from ha.check.availability import FLOOR_S
+from ha.check.causes import causes, in_force
 from ha.check.summary import split_by_group
-from ha.history import MemberSample, Operation
-from ha.history.result import FaultRecord, Result, Run, Window
+from ha.history import BackendChange, ComponentExit, MemberSample, NodeCondition, Operation
+from ha.history.result import DegradedWindow, FaultRecord, Result, Run, Window
 from ha.report import text
-from ha.spec import Checker, FaultName
+from ha.report.fault_text import describe, leader_node, victim_state
+from ha.spec import Checker
 
-_VICTIM_STATES: dict[FaultName, str] = {
-    "kill": "down",
-    "pause": "frozen",
-    "restart": "restarting",
-    "partition": "cut off",
-    "ring-partition": "partly cut off",
-    "bridge-partition": "partly cut off",
-    "delay": "on a slow network",
-    "bandwidth": "on a slow network",
-    "refuse": "refusing connections",
-    "reset": "losing connections",
-    "disk-full": "out of disk space",
-    "disk-error": "unable to write to disk",
-    "slow-disk": "on a slow disk",
-    "bit-flip": "on a corrupt disk",
-    "wipe-disk": "without its data",
-    "torn-write": "on a failing disk",
-    "clock-offset": "on a wrong clock",
-    "clock-rate": "on a wrong clock",
-}
-_NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven")
+__all__ = ["finding", "leader_node", "partial_outage", "unexplained_outages", "victim_state"]
+
 _LIMITS = ("availability", "recovery", "liveness")
 """The checkers of limits on time."""
-_JUST_BEFORE_S = 0.1
-"""An outage may begin slightly before the injection of its fault is recorded."""
 _LONG_OUTAGE_S = 1.0
 _SERVED_SHARE = 0.9
 """An operation group counts as available during an outage if this share of its requests succeeds."""
+_INCIDENTS_EXAMINED = 20
+
+
+class _Incident(NamedTuple):
+    """An outage or a degradation. `is_open`: it was not over when the load ended."""
+
+    group: str
+    window: Window
+    is_open: bool
+
+    @property
+    def cost_s(self) -> float:
+        """The length of an outage that affects as many requests."""
+        return self.window.length_s * (self.window.share if isinstance(self.window, DegradedWindow) else 1)
+
+    def __str__(self) -> str:
+        if isinstance(self.window, DegradedWindow):
+            return text.degradation(self.group, self.window, is_open=self.is_open)
+        at_least = "at least " if self.is_open else ""
+        return f"{text.GROUPS[self.group]} stopped for {at_least}{text.seconds(self.window.length_s)}"
 
 
 def finding(run: Run) -> str:
@@ -57,7 +60,7 @@ def finding(run: Run) -> str:
         return f"Expected bug not found in {result.engine}"
     if result.verdict == "fail":
         return text.capitalized(_failure(run))
-    return _cost(run)
+    return text.capitalized(_cost(run))
 
 
 def partial_outage(run: Run) -> list[str]:
@@ -88,18 +91,11 @@ def _stayed_available(requests: Sequence[Operation], outage_s: float) -> bool:
     return prompt >= _SERVED_SHARE * len(requests)
 
 
-def victim_state(fault: str) -> str:
-    """The state of a node that a fault hit. Completes "the node is"."""
-    return _VICTIM_STATES.get(fault, "disturbed")  # type: ignore[call-overload,no-any-return]
-
-
-def leader_node(run: Run, at_s: float) -> str | None:
-    """The node of the etcd member that led at a time."""
-    leader: str | None = None
-    for event in run.events:
-        if isinstance(event, MemberSample) and event.at_s <= at_s and event.leader == event.member:
-            leader = event.node
-    return leader
+def unexplained_outages(run: Run) -> list[str]:
+    """Return a clause for the worst outage that no fault explains, unless the finding already states it."""
+    worst = next((one for one, faults in _incidents(run) if not faults), None)
+    clause = "" if worst is None or not run.result.faults else _unexplained(run, worst)
+    return [clause] if clause and text.capitalized(clause) != finding(run) else []
 
 
 def _failure(run: Run) -> str:
@@ -110,9 +106,12 @@ def _failure(run: Run) -> str:
         return _violation(result, "durability")
     if safety:
         return _violation(result, safety[0])
-    if "availability" in result.convicted_by:
-        return _longest_outage(run) or _violation(result, "availability")
-    return _violation(result, result.convicted_by[0]) if result.convicted_by else result.reason.removesuffix(".")
+    if not result.convicted_by:
+        return result.reason.removesuffix(".")
+    checker = result.convicted_by[0]
+    at_s = next((claim.at_s for claim in result.claims if claim.checker == checker and claim.held is False), None)
+    faults = next((faults for one, faults in _incidents(run) if one.window.start_s == at_s), None)
+    return _violation(result, checker) + (f"; {describe(run, faults)}" if faults else "")
 
 
 def _violation(result: Result, checker: Checker) -> str:
@@ -130,73 +129,60 @@ def _violation(result: Result, checker: Checker) -> str:
 
 
 def _cost(run: Run) -> str:
-    """What the faults cost the clients of a run that passed."""
-    outage = _longest_outage(run)
-    if outage is not None:
-        return outage
-    if not run.result.faults:
+    """What the faults cost the clients of a run that passed. What a fault explains comes first."""
+    incidents = _incidents(run)
+    for incident, faults in incidents:
+        if faults:
+            return f"{incident}: {describe(run, faults)}"
+    if incidents:
+        return _unexplained(run, incidents[0][0])
+    faults = [fault for fault in run.result.faults if fault.nodes and fault.attested]
+    if not faults:
         return "No outage and no violation"
-    thresholds_s = [found.threshold_s for found in run.result.unavailability.values() if found.threshold_s is not None]
-    limit = f" longer than {text.seconds(max(thresholds_s))}" if thresholds_s else ""
-    cause = _cause(run, run.result.faults[0].injected_s)
-    return f"No outage{limit}" + (f" while {cause}" if cause else "")
+    bound_s = max((found.bound_s for found in run.result.unavailability.values()), default=0.0)
+    limit = f" longer than {text.seconds(bound_s)}" if bound_s else ""
+    return f"No outage{limit} while {describe(run, faults)}"
 
 
-def _longest_outage(run: Run) -> str | None:
-    """``Writes stopped for 6.5 s: two of three etcd members were down``; None without an outage.
-
-    An outage during a fault comes before a longer one that no fault explains.
-    """
-    outages = [
-        (_cause_of(run, window), window.end_s - window.start_s, group, found.open_ended)
-        for group, found in run.result.unavailability.items()
-        for window in found.windows
+def _incidents(run: Run) -> list[tuple[_Incident, list[FaultRecord]]]:
+    """Return the worst outages and degradations, each with its causes. Of equal ones, writes come first."""
+    found = [
+        _Incident(group, window, outages.open_ended and window is outages.windows[-1])
+        for group, outages in run.result.unavailability.items()
+        for window in outages.windows
     ]
-    if not outages:
-        return None
-    cause, length_s, group, open_ended = max(outages, key=lambda one: (one[0] is not None, one[1], one[2]))
-    at_least = "at least " if open_ended else ""
-    stopped = f"{text.capitalized(text.GROUPS[group])} stopped for {at_least}{text.seconds(length_s)}"
-    return f"{stopped}: {cause}" if cause else stopped
-
-
-def _cause_of(run: Run, outage: Window) -> str | None:
-    """The faults in force when an outage began, or else during it: a rollout may begin before its fault."""
-    during_s = [one.injected_s for one in run.result.faults if outage.start_s < one.injected_s < outage.end_s]
-    return next(filter(None, (_cause(run, at_s) for at_s in (outage.start_s, *during_s))), None)
-
-
-def _cause(run: Run, at_s: float) -> str | None:
-    """``two of three etcd members were down``: the faults in force at a time; None if there were none."""
-    active = [
-        fault
-        for fault in run.result.faults
-        if fault.nodes and fault.injected_s - _JUST_BEFORE_S <= at_s <= text.in_force_until_s(fault, inf)
+    found += [
+        _Incident(group, window, degraded.is_open(window))
+        for group, degraded in run.result.degradation.items()
+        for window in degraded.windows
     ]
-    if not active:
-        return None
-    states = {victim_state(fault.fault) for fault in active}
-    subject, is_plural = _victims(run, active)
-    return f"{subject} {'were' if is_plural else 'was'} {states.pop() if len(states) == 1 else 'disturbed'}"
+    worst = sorted(found, key=lambda one: (one.cost_s, one.group), reverse=True)[:_INCIDENTS_EXAMINED]
+    return [(one, causes(run, one.group, one.window)) for one in worst]
 
 
-def _victims(run: Run, active: list[FaultRecord]) -> tuple[str, bool]:
-    members = {node.name for node in run.result.nodes if "etcd" in node.components}
-    hit = {node for fault in active for node in fault.nodes}
-    members_hit = {
-        node
-        for fault in active
-        for node in fault.nodes
-        if node in members and (not fault.processes or f"{node}/etcd" in fault.processes)
-    }
-    if len(members) > 1 and len(members_hit) > len(members) // 2:
-        return f"{_number(len(members_hit))} of {_number(len(members))} etcd members", True
-    processes = sorted({process for fault in active for process in fault.processes})
-    if leader_node(run, min(fault.injected_s for fault in active)) in members_hit:
-        return ("the etcd leader" if processes else "the etcd leader's node"), False
-    names = processes or sorted(hit)
-    return (names[0], False) if len(names) == 1 else (f"{_number(len(names))} nodes", True)
+def _unexplained(run: Run, incident: _Incident) -> str:
+    """``writes stopped for 648 ms, 1.25 s after the fault began, during an etcd election``."""
+    start_s, article = incident.window.start_s, "the" if len(run.result.faults) == 1 else "a"
+    spans = [in_force(fault) for fault in run.result.faults if fault.nodes]
+    moments = [(span.start_s, "began") for span in spans] + [(span.end_s, "ended") for span in spans]
+    at_s, what = max((moment for moment in moments if moment[0] <= start_s), default=(None, ""))
+    when = "without a fault" if at_s is None else f"{text.seconds(start_s - at_s)} after {article} fault {what}"
+    return ", ".join(filter(None, (str(incident), when, _observed(run, incident.window))))
 
 
-def _number(n: int) -> str:
-    return _NUMBERS[n] if n < len(_NUMBERS) else str(n)
+def _observed(run: Run, window: Window) -> str:
+    """Return what the observer saw change during a window, if anything."""
+    samples = [event for event in run.events if isinstance(event, MemberSample) and event.term]
+    term = max((sample.term or 0 for sample in samples if sample.at_s < window.start_s), default=inf)
+    if any((sample.term or 0) > term for sample in samples if sample.at_s <= window.end_s + FLOOR_S):
+        return "during an etcd election"
+    for event in run.events:
+        if not window.start_s <= event.at_s <= window.end_s:
+            continue
+        if isinstance(event, ComponentExit):
+            return f"when {event.process} on {event.node} exited"
+        if isinstance(event, BackendChange) and not event.up:
+            return f"when the load balancer removed {event.backend}"
+        if isinstance(event, NodeCondition) and event.ready != "True":
+            return f"when {event.node} was marked NotReady"
+    return ""

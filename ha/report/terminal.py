@@ -6,8 +6,9 @@ markup, so that brackets in them are printed unchanged.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from os.path import relpath  # noqa: TID251  (pure: the shortest way to write a path)
+from textwrap import wrap
 
 from rich import box
 from rich.console import Group, RenderableType
@@ -15,9 +16,10 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from ha.history.result import Recovery, Result, Run, Unavailability
+from ha.check.causes import in_force
+from ha.history.result import Degradation, Recovery, Result, Run, Unavailability
 from ha.report import text
-from ha.report.finding import finding, partial_outage
+from ha.report.finding import finding, partial_outage, unexplained_outages
 from ha.spec import PHASES
 
 LINES = 20
@@ -25,6 +27,7 @@ LINES = 20
 
 _VERDICT_STYLES = {"pass": "bold green", "fail": "bold red", "inconclusive": "bold yellow"}
 _SIGN_STYLES = {"✓": "green", "✗": "red", "?": "yellow"}
+_TEXT_COLUMNS = 66
 _FAILED_CHECKS_SHOWN = 4
 _FAULT_COLUMNS = 3
 """Recovery from more faults than this is shown as the worst of all."""
@@ -36,6 +39,7 @@ def summary(run: Run) -> Text:
     result = run.result
     head = [*_row("fault", _faults(result)), *_row("clients", _clients(result))]
     head += _row("in outage", [Text(clause) for clause in partial_outage(run)])
+    head += _row("also", [Text(line) for clause in unexplained_outages(run) for line in wrap(clause, _TEXT_COLUMNS)])
     tail = [
         *_row("checks", _check_lines(result)),
         *_row("report", [Text(f"{_short_path(result.run_dir)}/report.html")]),
@@ -43,7 +47,7 @@ def summary(run: Run) -> Text:
         *_row("repeat", [Text(result.repeat)]),
     ]
     room = LINES - len(head) - len(tail) - 4  # the title, two blank lines and the verdict
-    recovery = list(_row("recovery", _recovery_lines(result)[:room]))
+    recovery = list(_row("recovery", _recovery_lines(result)[: max(room, 0)]))
     title = Text(f"{result.experiment} on {result.topology}", style="bold")
     return Text("\n").join([title, *head, *recovery, *tail, Text(), verdict(run)])
 
@@ -64,10 +68,12 @@ def _faults(result: Result) -> list[Text]:
     if not result.faults:
         return [Text("none")]
     first = result.faults[0]
-    undone_s = first.undone_s
-    lasting = f", for {text.seconds(undone_s - first.injected_s)}" if undone_s is not None else ""
+    is_crash = bool(first.processes) and first.fault in ("kill", "wipe-disk")
+    is_timed = first.undone_s is not None and not is_crash
+    lasting = f", for {text.seconds(in_force(first).length_s)}" if is_timed else ""
     more = f" (and {text.plural(len(result.faults) - 1, 'more fault')})" if len(result.faults) > 1 else ""
-    return [Text(f"{text.fault_title(first)}{lasting}{more}")]
+    lines = [f"{text.fault_title(first)}{lasting}{more}", text.restarts(first.restarts) if is_crash else ""]
+    return [Text(line) for line in lines if line]
 
 
 def _clients(result: Result) -> list[Text]:
@@ -77,24 +83,33 @@ def _clients(result: Result) -> list[Text]:
         unknown = f", {text.count(counts.info)} unknown" if counts.info else ""
         outage = _outage(result.unavailability.get(group))
         lines.append(Text(f"{text.count(counts.ok)} {text.GROUPS[group]} succeeded{lost}{unknown}; {outage}"))
+    degraded = [(found.longest_s * found.share, group) for group, found in result.degradation.items() if found.windows]
+    if degraded:
+        _, group = max(degraded)
+        lines.append(Text(_degradation(group, result.degradation[group]), "yellow"))
     return lines
+
+
+def _degradation(group: str, found: Degradation) -> str:
+    window = max(found.windows, key=lambda one: one.length_s)
+    return text.degradation(group, window, is_open=found.is_open(window))
 
 
 def _outage(found: Unavailability | None) -> str:
     if found is None:
         return "outages not measured"
-    if not found.windows:
-        return f"no outage over {text.seconds(found.threshold_s)}"
-    return f"longest outage {text.seconds(found.longest_s)}"
+    unobserved_s = sum(window.length_s for window in found.unobserved)
+    unknown = f", none due for {text.seconds(unobserved_s)}" if unobserved_s else ""
+    if found.windows:
+        return f"longest outage {'≥ ' if found.open_ended else ''}{text.seconds(found.longest_s)}{unknown}"
+    return f"no outage seen{unknown}" if unknown else f"no outage over {text.seconds(found.bound_s)}"
 
 
 def _recovery_lines(result: Result) -> list[Text]:
-    """Phases in the order in which they ended; of several faults the worst of each phase."""
-    not_reached = {phase for one in result.recoveries for phase in one.not_reached}
-    taken_s = {phase: result.recovery.get(phase) for phase in PHASES if phase not in not_reached}
-    ended = sorted((value, phase) for phase, value in taken_s.items() if value is not None)
-    lines = [Text(f"{text.seconds(value):>8}  {text.PHASES[phase]}") for value, phase in ended]
-    return lines + [Text(f"{'never':>8}  {text.PHASES[phase]}", "red") for phase in PHASES if phase in not_reached]
+    return [
+        Text(f"{text.seconds(row.taken_s):>8}  {text.PHASES[row.phase]}{row.note and ': '}{row.note}")
+        for row in text.recovery_phases(result)
+    ]
 
 
 def _check_lines(result: Result) -> list[Text]:
@@ -107,7 +122,7 @@ def _check_lines(result: Result) -> list[Text]:
         for check in others[:_FAILED_CHECKS_SHOWN]
     ]
     for line in lines:
-        line.truncate(66, overflow="ellipsis")
+        line.truncate(_TEXT_COLUMNS, overflow="ellipsis")
     more = f"{len(others) - len(lines)} more did not pass, " if len(others) > len(lines) else ""
     return [*lines, Text(f"{more}{len(passed)} of {len(checks)} passed (-v lists them)")]
 
@@ -195,19 +210,17 @@ def _recovery(result: Result) -> Table | None:
     names = ["worst of all"] if combined else [f"#{one.fault} {one.target}" for one in recoveries]
     table = plain_table("recovery after the fault", *names, right=len(names))
     for phase in PHASES:
-        if combined:
-            values = [_phase(phase, result.recovery, recoveries)]
-        else:
-            values = [_phase(phase, one.phases_s, [one]) for one in recoveries]
+        values = [_phase(phase, recoveries)] if combined else [_phase(phase, [one]) for one in recoveries]
         if any(value != text.seconds(None) for value in values):
             table.add_row(text.PHASES[phase], *values)
     return table if table.row_count else None
 
 
-def _phase(phase: str, taken_s: Mapping[str, float | None], recoveries: Sequence[Recovery]) -> str:
-    if any(phase in one.not_reached for one in recoveries):
-        return text.NOT_REACHED
-    return text.seconds(taken_s.get(phase))
+def _phase(phase: str, recoveries: Sequence[Recovery]) -> str:
+    row = text.phase_row(phase, recoveries)
+    if row is None or row.taken_s is not None:
+        return text.seconds(row and row.taken_s)
+    return row.note if any(phase in one.not_reached for one in recoveries) else "not observed"
 
 
 def _fault_table(result: Result) -> Table | None:
@@ -219,7 +232,7 @@ def _fault_table(result: Result) -> Table | None:
             mark("✓" if fault.attested else "?"),
             Text(text.fault_title(fault)),
             text.seconds(fault.injected_s),
-            text.seconds(fault.undone_s),
+            text.seconds(None if fault.undone_s is None else in_force(fault).end_s),
             Text(fault.error or text.evidence_summary(fault.evidence, fault.undo_evidence) or "none"),
         )
     return table

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import NamedTuple, TypeGuard
 
+from ha.check.causes import in_force
 from ha.history import FaultEvent
 from ha.history.result import (
     ArrivalCounts,
@@ -15,12 +16,12 @@ from ha.history.result import (
     Machine,
     OperationCounts,
     Recovery,
+    Restart,
     Result,
     Unavailability,
     Verdict,
     WatchCounts,
 )
-from ha.spec.faults import INSTANT
 
 VERDICTS: dict[Verdict, tuple[str, str]] = {
     "pass": ("✓", "Passed"),
@@ -146,7 +147,7 @@ def outage(found: Unavailability | None) -> tuple[str, str]:
     if found is None:
         return "—", "—"
     if not found.windows and found.threshold_s is not None:
-        return f"≤ {seconds(found.threshold_s)}", "—"
+        return f"≤ {seconds(found.bound_s)}", "—"
     return seconds(found.longest_s), seconds(found.total_s)
 
 
@@ -295,28 +296,35 @@ def safety(result: Result) -> list[Check]:
 
 def fault_title(fault: FaultRecord) -> str:
     """``kill etcd-leader → control-plane-2``."""
-    return _title(fault.fault, fault.target, fault.processes or fault.nodes)
+    return _title(fault.fault, fault)
 
 
-def _title(fault: str, target: str, hit: list[str]) -> str:
-    names = ", ".join(hit)
-    return f"{fault} {target} → {names}" if names and names != target else f"{fault} {target}"
+def _title(verb: str, fault: FaultRecord | FaultEvent) -> str:
+    names = ", ".join(fault.processes or fault.nodes)
+    far = sorted({node for link in fault.links for node in link}.difference(fault.nodes))
+    if far and ", from " in fault.target:
+        names += f", from {', '.join(far)}"
+    return f"{verb} {fault.target} → {names}" if names and names != fault.target else f"{verb} {fault.target}"
 
 
 def fault_progress(event: FaultEvent) -> str:
     """One line for the progress display: ``kill etcd-leader → control-plane-2``, or what went wrong."""
     verb = event.fault if event.action == "inject" else f"undo {event.fault}"
-    title = _title(verb, event.target, event.processes or event.nodes)
+    title = _title(verb, event)
     if event.error:
         return f"{title}: {event.error}"
     return title if event.attested or event.action == "undo" else f"{title}: no evidence that it took effect"
 
 
 def in_force_until_s(fault: FaultRecord, end_s: float) -> float:
-    """When a fault ended, in a run that ended at `end_s`. A fault without evidence was never in force."""
-    if fault.undone_s is not None:
-        return min(fault.undone_s, end_s)
-    return fault.injected_s if fault.fault in INSTANT or not fault.evidence else end_s
+    """When a fault ended, in a run that ended at `end_s`."""
+    return min(in_force(fault).end_s, end_s)
+
+
+def restarts(found: Sequence[Restart]) -> str:
+    """``restarted by the kubelet after 0.15 s``: the last of some restarts. Empty without any."""
+    last = max(found, key=lambda restart: restart.after_s, default=None)
+    return "" if last is None else f"restarted by the {last.by} after {last.after_s:.2f} s"
 
 
 # -- evidence: nested dictionaries that the worlds return ------------------------------------------------------

@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 from ha.history import Operation
-from ha.history.result import Claim, Result, Run, Unavailability, Window
-from ha.report.finding import finding, partial_outage
+from ha.history.result import Claim, Degradation, DegradedWindow, Restart, Result, Run, Unavailability, Window
+from ha.report.finding import finding, partial_outage, unexplained_outages
 from tests.unit.report.sample import CONTROL_PLANES, KILL_S, sample
 
 RUN = sample()
@@ -35,8 +35,81 @@ def test_fault_of_one_process_names_the_process() -> None:
     fault = msgspec.structs.replace(
         RUN.result.faults[0], nodes=["worker-1"], processes=["worker-1/kubelet"], fault="pause"
     )
+    run = changed(faults=[fault], unavailability={"rollout": outage(1.0)})
+    assert finding(run) == "Rollouts stopped for 1.00 s: kubelet on worker-1 was frozen"
     run = changed(faults=[fault], unavailability={"read": outage(1.0)})
-    assert finding(run) == "Reads stopped for 1.00 s: worker-1/kubelet was frozen"
+    assert "kubelet" not in finding(run), "no read passes through it"
+
+
+CP1, CP2, CP3 = CONTROL_PLANES
+NODES = [node.name for node in RUN.result.nodes]
+NO_OUTAGE = {"write": Unavailability(longest_s=0.0, total_s=0.0, threshold_s=0.1)}
+
+
+def both_ways(node: str, *others: str) -> list[tuple[str, str]]:
+    return [link for other in others if other != node for link in ((node, other), (other, node))]
+
+
+@pytest.mark.parametrize(
+    ("fields", "clause"),
+    [
+        (
+            {"fault": "pause", "nodes": NODES[3:5], "processes": ["worker-1/kubelet", "worker-2/kubelet"]},
+            "two kubelets were frozen",
+        ),
+        (
+            {"fault": "stop", "nodes": [CP1, CP3], "processes": [f"{CP1}/kube-apiserver", f"{CP3}/kube-apiserver"]},
+            "two API servers were stopped",
+        ),
+        (
+            {"processes": [f"{CP2}/etcd"], "restarts": [Restart(f"{CP2}/etcd", 0.15, "kubelet")]},
+            "the etcd leader crashed and was restarted by the kubelet after 0.15 s",
+        ),
+        ({"fault": "partition", "links": both_ways(CP2, *NODES)}, "the etcd leader's node was cut off"),
+        ({"fault": "partition", "links": both_ways(CP2, CP3)}, f"the link between {CP2} and {CP3} was cut"),
+        ({"fault": "partition", "links": [(CP3, CP2)]}, f"the link from {CP3} to {CP2} was cut"),
+        ({"fault": "partition", "links": [(CP1, CP2), (CP3, CP2)]}, "two links were cut in one direction"),
+        (
+            {"fault": "partition", "links": both_ways(CP2, CP1, CP3)},
+            f"the etcd leader's node was cut off from {CP1} and {CP3}",
+        ),
+    ],
+)
+def test_the_text_names_what_the_fault_hit(fields: dict[str, object], clause: str) -> None:
+    run = changed(faults=[msgspec.structs.replace(RUN.result.faults[0], **fields)], unavailability=NO_OUTAGE)
+    assert finding(run) == f"No outage longer than 100 ms while {clause}"
+
+
+def test_no_outage_is_claimed_only_for_the_time_that_was_observed() -> None:
+    sparse = msgspec.structs.replace(NO_OUTAGE["write"], longest_possible_s=4.0)
+    assert finding(changed(unavailability={"write": sparse})).startswith("No outage longer than 4.00 s")
+
+
+def test_an_outage_after_the_recovery_is_not_blamed_on_the_fault() -> None:
+    later = Window(KILL_S + 4, KILL_S + 4.65)
+    only_later = changed(unavailability={"write": msgspec.structs.replace(outage(0.65), windows=[later])})
+    assert finding(only_later) == "Writes stopped for 650 ms, 4.00 s after the fault began"
+    assert unexplained_outages(only_later) == []
+    both = msgspec.structs.replace(outage(0.65), windows=[Window(KILL_S, KILL_S + 0.16), later])
+    run = changed(unavailability={"write": both})
+    assert finding(run) == "Writes stopped for 160 ms: the etcd leader's node was down"
+    assert unexplained_outages(run) == ["writes stopped for 650 ms, 4.00 s after the fault began"]
+
+
+def test_a_long_degradation_comes_before_a_short_outage() -> None:
+    window = DegradedWindow(KILL_S, KILL_S + 40, 800, 268, 0)
+    degraded = Degradation(longest_s=40, total_s=40, share=0.335, windows=[window], episodes=[window], slow_s=0.1)
+    run = changed(degradation={"write": degraded}, unavailability={"write": outage(0.209)})
+    assert finding(run) == "34 % of writes failed for 40.0 s: the etcd leader's node was down"
+
+
+def test_a_failed_run_names_the_limit_that_it_broke() -> None:
+    claim = Claim(
+        checker="availability", expectation="longest write outage: at most 5 s", measured="7 s", held=False, at_s=KILL_S
+    )
+    outages = {"write": outage(7), "read": outage(8)}
+    run = changed(verdict="fail", convicted_by=["availability"], claims=[claim], unavailability=outages)
+    assert finding(run) == "Longest write outage: at most 5 s (measured: 7 s); the etcd leader's node was down"
 
 
 def test_run_without_an_outage_says_what_it_survived() -> None:

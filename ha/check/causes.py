@@ -1,0 +1,99 @@
+"""Which faults the evidence connects with an outage or a degradation.
+
+A fault that is in force is not yet a cause. It must be able to affect the requests, and one of these must hold:
+
+* It is *sufficient*: with others, it takes away the quorum of etcd, all API servers or the load balancer at some moment
+  of the outage. If there are sufficient faults, only they and the triggers that came before them are causes.
+* It is a *trigger*: the clients did not recover between its injection and the beginning of the outage.
+
+An outage without such a fault has no known cause. Reports state what was observed at that time instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from math import inf
+
+from ha.check.availability import FLOOR_S, PAUSE_S, floor_s
+from ha.check.reachability import hit_nodes
+from ha.check.summary import due_s, ended_s, group_of, is_failed
+from ha.history import Operation
+from ha.history.result import FaultRecord, NodeRecord, Run, Window
+from ha.spec.faults import INSTANT, OF_PROCESSES
+
+_CALM_S = 0.25
+"""Clients have recovered if a request succeeds promptly this long after the last one that did not."""
+_API_PATH = ("etcd", "kube-apiserver", "load-balancer")
+
+
+def in_force(fault: FaultRecord) -> Window:
+    """Return when a fault was in force. A crash ends with the restart of its processes."""
+    until_s = inf if fault.undone_s is None else fault.undone_s
+    if fault.fault != "stop" and fault.processes and {one.process for one in fault.restarts} == set(fault.processes):
+        until_s = fault.injected_s + max(restart.after_s for restart in fault.restarts)
+    elif fault.undone_s is None and (fault.fault in INSTANT or not fault.evidence):
+        until_s = fault.injected_s + fault.took_s
+    return Window(fault.injected_s, until_s)
+
+
+def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
+    """Return the faults that the evidence connects with a window of failed or slow requests, in order."""
+    requests = sorted((one for one in run.operations if group_of(one) == group), key=due_s)
+    nodes, path = run.result.nodes, _path(group, requests)
+    faults = [fault for fault in run.result.faults if fault.nodes and (not path or _touches(fault, path, nodes))]
+    triggers = [fault for fault in faults if _is_trigger(fault, window, requests, floor_s(group))]
+    during = Window(window.start_s, window.end_s - min(FLOOR_S, window.length_s / 2))
+    sufficient = _sufficient(faults, during, path or _API_PATH, nodes) if group != "service" else []
+    if not sufficient:
+        return triggers
+    since_s = min(fault.injected_s for fault in sufficient)
+    earlier = triggers if since_s > window.start_s + floor_s(group) else []
+    return [fault for fault in faults if fault in sufficient or fault in earlier]
+
+
+def _path(group: str, requests: Sequence[Operation]) -> Sequence[str]:
+    """Return the components that serve the requests. Empty: any component may matter."""
+    if group not in ("write", "read", "cached-read"):
+        return ()
+    return ("etcd",) if requests and all(request.store is not None for request in requests) else _API_PATH
+
+
+def _touches(fault: FaultRecord, components: Collection[str], nodes: Sequence[NodeRecord]) -> bool:
+    hosts = {node.name for node in nodes if any(component in components for component in node.components)}
+    if fault.links:
+        return any(source in hosts and destination in hosts for source, destination in fault.links)
+    if fault.processes:
+        return any(process.rpartition("/")[2] in components for process in fault.processes)
+    return not hosts.isdisjoint(fault.nodes)
+
+
+def _is_trigger(fault: FaultRecord, window: Window, requests: Sequence[Operation], slow_s: float) -> bool:
+    """`requests`: in the order in which they were due. The first one of a window may be due just before the fault."""
+    if not fault.injected_s - slow_s <= window.start_s <= in_force(fault).end_s + PAUSE_S:
+        return False
+    disturbed_s = fault.injected_s + fault.took_s
+    for request in requests:
+        if due_s(request) >= window.start_s:
+            break
+        if is_failed(request) or ended_s(request) - due_s(request) > slow_s:
+            disturbed_s = max(disturbed_s, ended_s(request))
+        elif request.outcome == "ok" and due_s(request) > disturbed_s + _CALM_S:
+            return False
+    return True
+
+
+def _sufficient(
+    faults: Sequence[FaultRecord], window: Window, components: Sequence[str], nodes: Sequence[NodeRecord]
+) -> list[FaultRecord]:
+    """Return the faults that together took away a component at some moment of the window."""
+    found: list[FaultRecord] = []
+    disabling = [one for one in faults if (one.links or one.fault in OF_PROCESSES) and in_force(one).overlaps(window)]
+    for at_s in {max(window.start_s, fault.injected_s) for fault in disabling}:
+        active = [fault for fault in disabling if fault.injected_s <= at_s <= in_force(fault).end_s]
+        for component in components:
+            hosts = {node.name for node in nodes if component in node.components}
+            hits = [(fault, hosts.intersection(hit_nodes(fault, component, nodes))) for fault in active]
+            remaining = hosts.difference(*(hit for _, hit in hits))
+            if len(remaining) <= (len(hosts) // 2 if component == "etcd" else 0):
+                found += [fault for fault, hit in hits if hit]
+    return found

@@ -1,0 +1,130 @@
+"""What faults did, as a clause: ``two kubelets were frozen``, ``the link between etcd-1 and etcd-2 was cut``."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from ha.check.causes import in_force
+from ha.history import MemberSample
+from ha.history.result import FaultRecord, Run
+from ha.report import text
+
+_VICTIM_STATES: Mapping[str, str] = {
+    "kill": "down",
+    "stop": "stopped",
+    "pause": "frozen",
+    "restart": "restarting",
+    "partition": "cut off",
+    "ring-partition": "partly cut off",
+    "bridge-partition": "partly cut off",
+    "delay": "on a slow network",
+    "bandwidth": "on a slow network",
+    "refuse": "refusing connections",
+    "reset": "losing connections",
+    "disk-full": "out of disk space",
+    "disk-error": "unable to write to disk",
+    "slow-disk": "on a slow disk",
+    "bit-flip": "on a corrupt disk",
+    "wipe-disk": "without its data",
+    "torn-write": "on a failing disk",
+    "clock-offset": "on a wrong clock",
+    "clock-rate": "on a wrong clock",
+}
+_PLURALS = {
+    "etcd": "etcd members",
+    "kube-apiserver": "API servers",
+    "kube-scheduler": "schedulers",
+    "kube-controller-manager": "controller-managers",
+    "kubelet": "kubelets",
+}
+_NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven")
+_CLAUSES_SHOWN = 2
+
+
+def victim_state(fault: str) -> str:
+    """The state of a node that a fault hit. Completes "the node is"."""
+    return _VICTIM_STATES.get(fault, "disturbed")
+
+
+def leader_node(run: Run, at_s: float) -> str | None:
+    """The node of the etcd member that led at a time."""
+    claims = (e for e in run.events if isinstance(e, MemberSample) and e.at_s <= at_s and e.leader == e.member)
+    latest = max(claims, key=lambda claim: (claim.term or 0, claim.at_s), default=None)
+    return None if latest is None else latest.node
+
+
+def describe(run: Run, faults: Sequence[FaultRecord]) -> str:
+    """Return what some faults did. Faults of one kind that were in force together share a clause."""
+    clauses = list(dict.fromkeys(_clause(run, together) for together in _grouped(faults)))
+    more = [text.plural(len(clauses) - _CLAUSES_SHOWN, "more fault") + " hit"] if clauses[_CLAUSES_SHOWN:] else []
+    return text.enumeration([*clauses[:_CLAUSES_SHOWN], *more], "and")
+
+
+def _grouped(faults: Sequence[FaultRecord]) -> Iterator[list[FaultRecord]]:
+    rest = list(faults)
+    while rest:
+        together = [rest.pop(0)]
+        for fault in rest.copy():
+            is_alike = _kind(fault) == _kind(together[0])
+            if is_alike and all(in_force(fault).overlaps(in_force(other)) for other in together):
+                together.append(fault)
+                rest.remove(fault)
+        yield together
+
+
+def _kind(fault: FaultRecord) -> tuple[str, set[str]]:
+    return fault.fault, {process.rpartition("/")[2] for process in fault.processes}
+
+
+def _clause(run: Run, faults: Sequence[FaultRecord]) -> str:
+    first = faults[0]
+    hit = {node for fault in faults for node in fault.nodes}
+    subject = _subject(run, hit, first)
+    verb = "were" if len(hit) > 1 else "was"
+    links = {link for fault in faults for link in fault.links}
+    if links:
+        return _cut(links, hit, {node.name for node in run.result.nodes}, f"{subject} {verb}")
+    if first.fault == "partition" and "," in first.target:  # a result of an earlier release has no links
+        return f"{subject} {verb} partly cut off"
+    if first.processes and first.fault == "kill":
+        restarted = text.restarts([restart for fault in faults for restart in fault.restarts])
+        return f"{subject} crashed" + (f" and {verb} {restarted}" if restarted else "")
+    if first.fault == "wipe-disk":
+        return f"{subject} lost {'their' if len(hit) > 1 else 'its'} data"
+    return f"{subject} {verb} {victim_state(first.fault)}"
+
+
+def _subject(run: Run, hit: Collection[str], fault: FaultRecord) -> str:
+    component = fault.processes[0].rpartition("/")[2] if fault.processes else None
+    members = {node.name for node in run.result.nodes if "etcd" in node.components}
+    if len(hit) == 1:
+        (node,) = hit
+        if component in (None, "etcd") and len(members) > 1 and node == leader_node(run, fault.injected_s):
+            return "the etcd leader" if component else "the etcd leader's node"
+        return node if component in (None, node) else f"{component} on {node}"
+    if component in (None, "etcd") and members.issuperset(hit) and 2 * len(hit) >= len(members):
+        return f"{_number(len(hit))} of {_number(len(members))} etcd members"
+    things = "nodes" if component is None else _PLURALS.get(component, f"{component} processes")
+    return f"{_number(len(hit))} {things}"
+
+
+def _cut(links: Collection[tuple[str, str]], hit: set[str], nodes: set[str], subject_and_verb: str) -> str:
+    """Only nodes that lose every link to the others, in both directions, are cut off."""
+    pairs = {(min(link), max(link)) for link in links}
+    is_mutual = len(links) == 2 * len(pairs)
+    others = nodes - hit
+    if others and all((a, b) in links and (b, a) in links for a in hit for b in others):
+        return f"{subject_and_verb} cut off"
+    if len(pairs) == 1:
+        source, destination = min(links)
+        ends = f"between {source} and {destination}" if is_mutual else f"from {source} to {destination}"
+        return f"the link {ends} was cut"
+    far = sorted({node for pair in pairs for node in pair} - hit)
+    if is_mutual and pairs == {(min(a, b), max(a, b)) for a in hit for b in far}:
+        names = text.enumeration(far, "and") if len(far) < 3 else f"{_number(len(far))} nodes"
+        return f"{subject_and_verb} cut off from {names}"
+    return f"{_number(len(pairs))} links were cut" + ("" if is_mutual else " in one direction")
+
+
+def _number(n: int) -> str:
+    return _NUMBERS[n] if n < len(_NUMBERS) else str(n)
