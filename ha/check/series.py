@@ -8,7 +8,7 @@ from math import ceil, inf
 import msgspec
 import numpy as np
 
-from ha.check.summary import latencies_ms
+from ha.check.summary import is_failed, latencies_ms
 from ha.history import Operation
 
 
@@ -24,13 +24,17 @@ class LatencySeries(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AvailabilitySeries(msgspec.Struct, frozen=True, kw_only=True):
-    """Operations by outcome and by the slice of their completion, or of their invocation if they had no response."""
+    """Operations by outcome and by the slice of their completion, or of their invocation if they had no response.
+
+    A correct refusal, such as that of a compare-and-set that lost a race, counts as `refused` and not as `fail`.
+    """
 
     bucket_s: float
     start_s: list[float]
     ok: list[int]
     fail: list[int]
     info: list[int]
+    refused: list[int] = []
 
 
 def latency_series(
@@ -64,16 +68,18 @@ def availability_series(
 ) -> AvailabilitySeries:
     """Outcomes for each slice of ``[start_s, end_s)``."""
     starts = _starts(start_s, end_s, bucket_s)
-    made = AvailabilitySeries(
-        bucket_s=bucket_s, start_s=starts, ok=[0] * len(starts), fail=[0] * len(starts), info=[0] * len(starts)
-    )
-    by_outcome = {"ok": made.ok, "fail": made.fail, "info": made.info}
+    counts = {outcome: [0] * len(starts) for outcome in ("ok", "fail", "info", "refused")}
     for operation in operations:
         at_s = operation.invoked_s if operation.completed_s is None else operation.completed_s
         index = _index(at_s, start_s, bucket_s, len(starts))
         if index is not None:
-            by_outcome[operation.outcome][index] += 1
-    return made
+            counts["refused" if is_refused(operation) else operation.outcome][index] += 1
+    return AvailabilitySeries(bucket_s=bucket_s, start_s=starts, **counts)
+
+
+def is_refused(operation: Operation) -> bool:
+    """Report whether a request was served with a correct refusal, for example because it lost a race."""
+    return operation.outcome == "fail" and not is_failed(operation)
 
 
 def _starts(start_s: float, end_s: float, bucket_s: float) -> list[float]:

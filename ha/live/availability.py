@@ -1,4 +1,4 @@
-"""Outages of each group of operations, measured while they happen. Pure.
+"""Outages and degradations of each group of operations, measured while they happen. Pure.
 
 `ha.check.availability` defines an outage and measures it. Here it measures only what is new since the last success of
 the group, so the cost does not depend on how long the cluster has been running.
@@ -6,23 +6,33 @@ the group, so the cost does not depend on how long the cluster has been running.
 Clients that send only a few requests per second need a stricter rule. One of them that waits for a broken server would
 look like an outage until another one succeeds. So at least two must begin to wait, or fail, since the last success.
 A short wait counts as slow, not as down. Otherwise a slow network would show an outage after nearly every success.
+
+`ha.check.degradation` defines a degradation. Here its share is that of the last `_RECENT_MAX` requests at most.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from math import inf
 
 import msgspec
+from msgspec.structs import replace
 
-from ha.check.availability import FLOOR_S, unavailability
-from ha.check.summary import split_by_group
+from ha.check.availability import FLOOR_S, floor_s, unavailability
+from ha.check.degradation import degradation
+from ha.check.series import is_refused
+from ha.check.summary import due_s, is_failed, split_by_group
 from ha.history import Operation
-from ha.history.result import Window
-from ha.report.lanes import Change, is_lost_race, success
+from ha.history.result import DegradedWindow, Window
+from ha.report.lanes import NO_REQUEST, Change, success
 
 SPARSE_FLOOR_S = 0.8
 _SLOW_S, _SLOW_FOR_S = 0.2, 1.5
 """A request that takes over `_SLOW_S` marks its group as slow for `_SLOW_FOR_S`."""
+_IDLE_S = 4.0
+"""After this time without a request, the state of a group is unknown."""
+_RECENT_S, _RECENT_MAX = 10.0, 1000
+"""Requests are kept this long, because one that times out counts from when it was due."""
 
 
 class Group(msgspec.Struct):
@@ -38,6 +48,15 @@ class Group(msgspec.Struct):
     changes: list[Change] = []
     """Whether all requests succeeded, or only some, or slowly."""
     slow_until_s: float = 0.0
+    recent: list[Operation] = []
+    """The requests that may still belong to a degradation."""
+    degradations: list[DegradedWindow] = []
+    """They have ended."""
+    degraded: DegradedWindow | None = None
+    """The current degradation."""
+    requested_s: float = 0.0
+    """When a request was last outstanding."""
+    is_idle: bool = False
 
     @property
     def is_slow(self) -> bool:
@@ -53,12 +72,12 @@ class Availability:
     def __init__(self, *, is_sparse: bool) -> None:
         self._is_sparse = is_sparse
         self.groups: dict[str, Group] = {}
+        self.ended_degradations: list[tuple[str, DegradedWindow]] = []
+        """Those that the last call of `measure` found to be over."""
         self._new: list[Operation] = []
 
     def add(self, operation: Operation) -> None:
-        """Ignores lost races. At a few requests per second each would look like an outage until the next success."""
-        if not is_lost_race(operation):
-            self._new.append(operation)
+        self._new.append(operation)
 
     def measure(self, now_s: float, outstanding: Iterable[Operation] = ()) -> list[tuple[str, Window]]:
         """Measure up to now. Returns the outages that have ended since the last call.
@@ -68,24 +87,30 @@ class Availability:
         new, self._new = split_by_group(self._new), []
         waiting = split_by_group(outstanding)
         ended: list[tuple[str, Window]] = []
-        for name in sorted(new.keys() | waiting.keys()):
-            operations = new.get(name, [])
+        self.ended_degradations = []
+        for name in sorted(new.keys() | self.groups.keys()):
+            # At a few requests per second, each lost race would look like an outage until the next success.
+            operations = [one for one in new.get(name, []) if not is_refused(one)]
             if name not in self.groups:
                 if not operations:
                     continue
-                self.groups[name] = Group(measured_to_s=min(one.invoked_s for one in operations))
+                self.groups[name] = Group(measured_to_s=min(map(due_s, operations)))
             group = self.groups[name]
             if self._is_sparse and any((one.completed_s or now_s) - one.invoked_s > _SLOW_S for one in operations):
                 group.slow_until_s = now_s + _SLOW_FOR_S
             _note_success(group, operations)
             group.unmeasured += operations
             ended += [(name, window) for window in self._measure(name, group, waiting.get(name, []), now_s)]
+            group.recent += new.get(name, [])
+            _note_requests(group, [*new.get(name, []), *waiting.get(name, [])], now_s)
+            self._measure_degradation(name, group, waiting.get(name, []), now_s)
         return sorted(ended, key=lambda one: one[1].end_s)
 
     def forget(self, before_s: float) -> None:
         """Drop what ended before a time."""
         for group in self.groups.values():
             group.outages = [window for window in group.outages if window.end_s > before_s]
+            group.degradations = [window for window in group.degradations if window.end_s > before_s]
             old = [change for change in group.changes if change.at_s <= before_s]
             group.changes = [*old[-1:], *group.changes[len(old) :]]
 
@@ -94,10 +119,11 @@ class Availability:
         operations = [*group.unmeasured, *waiting]
         found = unavailability(operations, group.measured_to_s, now_s).get(name)
 
-        windows = list(found.windows) if found is not None else []
+        successes_s = [one.completed_s for one in operations if one.outcome == "ok" and one.completed_s is not None]
+        windows = _joined(found.windows if found is not None else [], successes_s)
         if self._is_sparse:
             windows = [window for window in windows if _is_common(window, operations, now_s)]
-        is_down = found is not None and found.open_ended and windows[-1:] == found.windows[-1:]
+        is_down = bool(windows) and windows[-1].start_s >= max(successes_s, default=-inf)
         group.down_since_s = windows.pop().start_s if is_down else None
         group.outages += windows
         for operation in group.unmeasured:
@@ -105,6 +131,57 @@ class Availability:
                 group.measured_to_s = max(group.measured_to_s, operation.completed_s)
         group.unmeasured = [one for one in group.unmeasured if (one.completed_s or now_s) > group.measured_to_s]
         return windows
+
+    def _measure_degradation(self, name: str, group: Group, waiting: list[Operation], now_s: float) -> None:
+        slow_s = max(floor_s(name), _SLOW_S if self._is_sparse else 0.0)
+        requests = [*group.recent[-_RECENT_MAX:], *waiting]
+        found = None
+        if any(_is_bad(one, slow_s, now_s) for one in requests):
+            found = degradation(requests, min(map(due_s, requests)), now_s, slow_s={name: slow_s}).get(name)
+        windows, episodes = (list(found.windows), list(found.episodes)) if found is not None else ([], [])
+        outages = [*group.outages, *([] if group.down_since_s is None else [Window(group.down_since_s, now_s)])]
+        windows = [window for window in windows if not any(_explains(outage, window) for outage in outages)]
+        if windows and group.degraded is not None and group.degraded.overlaps(windows[0]):
+            windows[0] = replace(windows[0], start_s=min(windows[0].start_s, group.degraded.start_s))
+        current = episodes.pop() if found is not None and found.open_ended and not group.is_idle else None
+        over_s = episodes[-1].end_s if episodes else -inf
+        over = [window for window in windows if window.end_s <= over_s]
+        group.degradations += over
+        self.ended_degradations += [(name, window) for window in over]
+        group.degraded = windows[-1] if current and windows and windows[-1].end_s >= current.end_s else None
+        keep_s = min(now_s - _RECENT_S, current.start_s if current else inf)
+        group.recent = [
+            one for one in group.recent[-_RECENT_MAX:] if due_s(one) > over_s and (one.completed_s or now_s) >= keep_s
+        ]
+
+
+def _is_bad(request: Operation, slow_s: float, now_s: float) -> bool:
+    has_failed = request.completed_s is not None and is_failed(request)
+    return has_failed or (request.completed_s or now_s) - due_s(request) > slow_s
+
+
+def _explains(outage: Window, window: Window) -> bool:
+    """Report whether an outage covers most of a window."""
+    return min(outage.end_s, window.end_s) - max(outage.start_s, window.start_s) > window.length_s / 2
+
+
+def _joined(windows: list[Window], successes_s: list[float]) -> list[Window]:
+    """Join the outages that no success separates. Few clients leave pauses between their failures."""
+    joined: list[Window] = []
+    for window in windows:
+        if joined and not any(joined[-1].end_s <= at_s <= window.start_s for at_s in successes_s):
+            joined[-1] = Window(joined[-1].start_s, window.end_s)
+        else:
+            joined.append(window)
+    return joined
+
+
+def _note_requests(group: Group, requests: list[Operation], now_s: float) -> None:
+    """Mark the time after the last request as unknown, once it is long."""
+    group.requested_s = max([group.requested_s, *(one.completed_s or now_s for one in requests)])
+    was_idle, group.is_idle = group.is_idle, now_s - group.requested_s > _IDLE_S
+    if group.is_idle and not was_idle:
+        group.changes.append(NO_REQUEST._replace(at_s=group.requested_s))
 
 
 def _is_common(window: Window, operations: Iterable[Operation], now_s: float) -> bool:

@@ -131,8 +131,8 @@ class Step(NamedTuple):
     """Whether a topology can show it."""
 
 
-def _has_quorum(shape: Topology) -> bool:
-    return shape.count(shape.etcd_role) > 2
+def _has_quorum(topology: Topology) -> bool:
+    return topology.count(topology.etcd_role) > 2
 
 
 _STEPS = (
@@ -142,15 +142,15 @@ _STEPS = (
         "controller-manager creates Pods, the scheduler chooses their nodes, and the kubelets run them. kube-proxy "
         "passes requests for a Service to its Pods.",
         "The stars (★) mark who leads. Select any part of the cluster to read more, or to break it.",
-        needs=lambda shape: shape.count("control-plane") > 0,
+        needs=lambda topology: topology.count("control-plane") > 0,
     ),
     Step(
         "The path of a write",
         "The load balancer passes the request of a client to an API server, and that one asks etcd. The etcd leader "
         "(★) copies the write to the other members. It is done when a majority has it on disk.",
-        "The line “writes”: blue means success, yellow slow or partly failing, and red down. “Reads” need a majority "
+        "The line “writes”: blue is success, amber is slow or partly failing, and red is down. “Reads” need a majority "
         "too. “Cached reads” come from the memory of one API server.",
-        needs=lambda shape: shape.count("control-plane") > 0,
+        needs=lambda topology: topology.count("control-plane") > 0,
     ),
     Step(
         "Lose a worker",
@@ -159,7 +159,7 @@ _STEPS = (
         "its Pods are replaced.{faster}",
         "Kill worker-1",
         _fault("kill", "worker-1"),
-        lambda shape: shape.count("worker") > 1,
+        lambda topology: topology.count("worker") > 1,
     ),
     Step(
         "Lose a control plane",
@@ -167,7 +167,7 @@ _STEPS = (
         "The load balancer sends no more requests to it. Clients hardly notice.",
         "Kill a control plane",
         _fault("kill", "etcd-followers", "one"),
-        lambda shape: shape.etcd.topology == "stacked" and _has_quorum(shape),
+        lambda topology: topology.etcd.topology == "stacked" and _has_quorum(topology),
     ),
     Step(
         "Lose a control plane",
@@ -175,7 +175,7 @@ _STEPS = (
         "The load balancer sends no more requests to it. Clients hardly notice.",
         "Kill a control plane",
         _fault("kill", "control-plane", "one"),
-        lambda shape: shape.etcd.topology == "external" and shape.count("control-plane") > 1,
+        lambda topology: topology.etcd.topology == "external" and topology.count("control-plane") > 1,
     ),
     Step(
         "Lose the leader",
@@ -214,24 +214,24 @@ _STEPS = (
 )
 
 
-def tour(shape: Topology) -> list[Step]:
+def tour(topology: Topology) -> list[Step]:
     """The steps that this topology can show."""
-    facts = _facts(shape)
+    facts = _facts(topology)
     return [
         step._replace(text=step.text.format(**facts), look_for=step.look_for.format(**facts))
         for step in _STEPS
-        if step.needs(shape)
+        if step.needs(topology)
     ]
 
 
-def _facts(shape: Topology) -> dict[str, str]:
-    members, timings = shape.count(shape.etcd_role), shape.timings
-    is_stacked = shape.etcd.topology == "stacked" and shape.count("control-plane") > 0
+def _facts(topology: Topology) -> dict[str, str]:
+    members, timings = topology.count(topology.etcd_role), topology.timings
+    is_stacked = topology.etcd.topology == "stacked" and topology.count("control-plane") > 0
     return {
         "next": " Then take this tour with external etcd: “ha up external-3”." if is_stacked else "",
-        "faster": " With “ha up --timings fast” it takes a tenth." if shape.timings_name == "upstream" else "",
+        "faster": " With “ha up --timings fast” it takes a tenth." if topology.timings_name == "upstream" else "",
         "notice": "They wait for the election timeout first."
-        if shape.etcd.engine == "etcd"
+        if topology.etcd.engine == "etcd"
         else "They notice the closed connections, so it takes a fraction of a second.",
         "members": str(members),
         "majority": str(members // 2 + 1),

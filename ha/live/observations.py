@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from math import inf
+from typing import TypeVar
+
+from msgspec.structs import replace
 
 from ha.check.summary import group_of
 from ha.experiment.judge import fault_records
@@ -13,22 +17,26 @@ from ha.history import (
     LeaseChange,
     MemberSample,
     NodeCondition,
+    ObserverChange,
     Operation,
     PhaseEvent,
     PodChange,
+    ProcessRestart,
     ReadyChange,
 )
 from ha.history.result import FaultRecord, NodeRecord
 from ha.live.availability import Availability
-from ha.live.story import Entry, describe, describe_outages, describe_pause
+from ha.live.story import Entry, describe, describe_degradation, describe_fault, describe_outages, describe_pause
 from ha.report.lanes import holder_node
-from ha.report.text import in_force_until_s
+from ha.report.observed import LOAD_BALANCER, halting_faults, hit_until_s
 
 HISTORY_S = 300.0
 """How far the timeline can be scrolled back."""
 _ENTRIES_MAX = 300
 _SETTLE_S = 1.0
 """After this time the observer has reported the state of everything."""
+
+E = TypeVar("E", bound=Event)
 
 
 class Observations:
@@ -50,12 +58,17 @@ class Observations:
         """The operations without a response."""
         self.leaders: dict[int, str | None] = {}
         """The node of the etcd leader before each fault, by the number of the fault."""
+        self.wiped: set[str] = set()
+        """The nodes whose etcd member lost its data, and has not followed a leader since."""
+        self.faults: list[FaultRecord] = []
+        self.faults_in_force: list[FaultRecord] = []
+        """Each without the processes that have been restarted."""
         self._is_sparse = is_sparse
         self._latest: dict[tuple[str, str], Event] = {}
         self._before: dict[tuple[str, str], Event] = {}
         """The state at the begin of the history."""
         self._recent: list[Event] = []
-        self._faults: list[FaultEvent] = []
+        self._faults: list[FaultEvent | ProcessRestart] = []
         self._unwritten: FaultEvent | None = None
         """The latest fault, until a later write has succeeded."""
         self._pause: tuple[float, float] | None = None
@@ -77,16 +90,15 @@ class Observations:
     def event(self, event: Event) -> None:
         if isinstance(event, PhaseEvent):
             self.phase = event.phase
-        elif isinstance(event, FaultEvent):
+        elif isinstance(event, FaultEvent | ProcessRestart):
             self._faults.append(event)
-            hits_writes = any(node.role != "worker" for node in self.nodes if node.name in event.nodes)
-            if event.action == "inject" and event.attested and hits_writes and self.clients.groups:
-                self._unwritten = event
-            self.leaders.setdefault(event.index, self._leader_at(event.at_s))
-            self._add(describe(event, None, leader=self.leaders[event.index]))
+            self._update_faults()
+            self._add(self._fault(event) if isinstance(event, FaultEvent) else describe(event, None))
         elif (subject := _subject(event)) is not None:
             before = self._latest.get(subject)
             self._latest[subject] = event
+            if isinstance(event, MemberSample) and event.leader:
+                self.wiped.discard(event.node)
             if event.at_s <= self._settled_s:
                 self._recent = [one for one in self._recent if _subject(one) != subject]
             else:
@@ -96,11 +108,31 @@ class Observations:
             return
         self.version += 1
 
+    def _update_faults(self) -> None:
+        self.faults = fault_records(self._faults)
+        self.faults_in_force = []
+        for fault in self.faults:
+            victims = [one for one in fault.processes or fault.nodes if hit_until_s(fault, one) == inf]
+            if victims:
+                nodes = list(dict.fromkeys(victim.partition("/")[0] for victim in victims))
+                self.faults_in_force.append(replace(fault, nodes=nodes, processes=victims if fault.processes else []))
+
+    def _fault(self, event: FaultEvent) -> Entry | None:
+        if event.action == "inject" and event.attested:
+            if self.clients.groups and any(node.role != "worker" for node in self.nodes if node.name in event.nodes):
+                self._unwritten = event
+            if event.fault == "wipe-disk":
+                self.wiped.update(event.nodes)
+        leader = self.leaders.setdefault(event.index, self._leader_at(event.at_s))
+        return describe_fault(event, self.faults_in_force, leader=leader)
+
     def measure(self, now_s: float) -> None:
         """Measure the availability up to now, and forget what is too old."""
         before = self._shown_of_clients()
         self.is_settled = now_s > self._settled_s
         self._add(describe_outages(self.clients.measure(now_s, self.outstanding())))
+        for name, window in self.clients.ended_degradations:
+            self._add(describe_degradation(name, window))
         self._report_pause()
         self.version += self._shown_of_clients() != before
         self._forget(now_s - HISTORY_S)
@@ -115,7 +147,10 @@ class Observations:
 
     def _shown_of_clients(self) -> list[tuple[object, ...]]:
         groups = self.clients.groups.items() if self.is_settled else ()
-        return [(name, one.down_since_s, one.is_slow, len(one.outages), one.changes[-1:]) for name, one in groups]
+        return [
+            (name, one.down_since_s, one.degraded, one.is_slow, len(one.outages), one.changes[-1:])
+            for name, one in groups
+        ]
 
     def restart(self, now_s: float) -> None:
         """Forget the current state, because it was not observed for a while. The faults and entries stay.
@@ -156,21 +191,32 @@ class Observations:
         """The events of the last minutes, and before them the latest one of each component."""
         return [*self._before.values(), *self._recent]
 
-    @property
-    def faults(self) -> list[FaultRecord]:
-        return fault_records(self._faults)
+    def _current(self, kind: type[E]) -> list[E]:
+        return [event for event in self._latest.values() if isinstance(event, kind)]
 
-    @property
-    def faults_in_force(self) -> list[FaultRecord]:
-        return [fault for fault in self.faults if in_force_until_s(fault, float("inf")) == float("inf")]
+    def is_blind(self, subject: str) -> bool:
+        """Report whether the observer cannot see a subject of `ObserverChange`."""
+        if subject == LOAD_BALANCER and self.is_halted(LOAD_BALANCER, LOAD_BALANCER):
+            return True
+        return any(event.blind for event in self._current(ObserverChange) if event.subject == subject)
+
+    def is_halted(self, node: str, process: str) -> bool:
+        """Report whether a fault keeps a process dead or frozen."""
+        return bool(halting_faults(self.faults_in_force, node, process))
+
+    def _was_killed(self, node: str, process: str, *, since_s: float) -> bool:
+        """Report whether a process has died after a time, so that it lost what it held then."""
+        faults = halting_faults(self.faults, node, process)
+        return any(fault.fault != "pause" and fault.injected_s >= since_s for fault in faults)
 
     @property
     def cut_links(self) -> set[tuple[str, str]]:
         """The links that are cut now, each from a node to another."""
         by_fault: dict[int, set[tuple[str, str]]] = {}
         for event in self._faults:
-            links = by_fault.setdefault(event.index, set())
-            (links.update if event.action == "inject" else links.difference_update)(event.links)
+            if isinstance(event, FaultEvent):
+                links = by_fault.setdefault(event.index, set())
+                (links.update if event.action == "inject" else links.difference_update)(event.links)
         return {link for links in by_fault.values() for link in links}
 
     @property
@@ -188,38 +234,48 @@ class Observations:
     @property
     def members(self) -> dict[str, MemberSample]:
         """The etcd members by node."""
-        return {event.node: event for event in self._latest.values() if isinstance(event, MemberSample)}
+        return {event.node: self._member(event) for event in self._current(MemberSample)}
+
+    def _member(self, sample: MemberSample) -> MemberSample:
+        """The state of a member, also if the observer has not yet noticed a fault."""
+        is_deposed = sample.leader == sample.member and self._was_killed(sample.node, "etcd", since_s=sample.at_s)
+        if is_deposed or self.is_halted(sample.node, "etcd"):
+            return replace(sample, reachable=False, term=None, leader=None)
+        return sample
 
     @property
     def api_servers(self) -> dict[str, bool]:
         """Whether the API server of each node is ready."""
-        return {event.node: event.ready for event in self._latest.values() if isinstance(event, ReadyChange)}
+        return {
+            event.node: event.ready and not self.is_halted(event.node, "kube-apiserver")
+            for event in self._current(ReadyChange)
+        }
 
     @property
     def backends(self) -> dict[str, bool]:
-        """Whether the load balancer uses the API server of each node."""
-        return {event.backend: event.up for event in self._latest.values() if isinstance(event, BackendChange)}
+        """Whether the load balancer uses the API server of each node. Empty while that is unknown."""
+        return {} if self.is_blind(LOAD_BALANCER) else {one.backend: one.up for one in self._current(BackendChange)}
 
     @property
     def active(self) -> dict[str, str]:
-        """The node of the active instance, by component."""
+        """The node of the active instance, by component. A dead holder of a Lease is not active."""
+        leases = [] if self.is_blind("api") else self._current(LeaseChange)
         return {
-            event.name: holder_node(event.holder) for event in self._latest.values() if isinstance(event, LeaseChange)
+            lease.name: node
+            for lease in leases
+            if not self.is_halted(node := holder_node(lease.holder), lease.name)
+            and not self._was_killed(node, lease.name, since_s=lease.at_s)
         }
 
     @property
     def conditions(self) -> dict[str, str]:
-        """The condition Ready of each Node."""
-        return {event.node: event.ready for event in self._latest.values() if isinstance(event, NodeCondition)}
+        """The condition Ready of each Node. Empty while that is unknown."""
+        return {} if self.is_blind("api") else {event.node: event.ready for event in self._current(NodeCondition)}
 
     @property
     def pods(self) -> list[PodChange]:
-        """The Pods of users: all but static ones."""
-        return [
-            event
-            for event in self._latest.values()
-            if isinstance(event, PodChange) and not event.deleted and not event.is_component
-        ]
+        """The Pods of users: all but static ones, as they were last seen."""
+        return [pod for pod in self._current(PodChange) if not pod.deleted and not pod.is_component]
 
 
 def _subject(event: Event) -> tuple[str, str] | None:  # noqa: PLR0911  (a table)
@@ -237,4 +293,6 @@ def _subject(event: Event) -> tuple[str, str] | None:  # noqa: PLR0911  (a table
             return "Node", event.node
         case PodChange():
             return "Pod", event.uid
+        case ObserverChange():
+            return "observer", event.subject
     return None

@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from math import ceil
+from typing import TypeVar
 
 import msgspec
 
@@ -19,17 +20,20 @@ from ha.history.result import Result, Run, ShownOperation, Unavailability, Windo
 from ha.live import view
 from ha.live.availability import Group
 from ha.live.observations import Observations
-from ha.live.story import Entry, describe_outages
+from ha.live.story import Entry, describe_degradation, describe_outages
 from ha.report.finding import finding
 from ha.report.lanes import Lane, Span, lane_groups, span_of
 from ha.report.markup import Markup, asset, el, footer, script_safe
 from ha.report.markup import page as document
+from ha.report.observed import events_of
 from ha.report.text import GROUPS, VERDICTS, capitalized, load_balancer, seconds
 from ha.report.timeline import draw_group, draw_lane
 from ha.spec import Scenario
 
 _ELEMENT = re.compile(r"(?=<g)")
 _SPEEDS = ("0.1", "0.5", "1", "5", "20")
+
+W = TypeVar("W", bound=Window)
 
 
 class _Frame(msgspec.Struct, frozen=True, array_like=True):
@@ -63,6 +67,7 @@ def render(run: Run, appendix: Markup | None = None) -> str:
     entries: list[Entry] = []
     frames = list(_frames(run, span, violated_s, elements, entries))
     entries += _outage_entries(result.unavailability) + _violation_entries(run)
+    entries += [describe_degradation(name, one) for name, found in result.degradation.items() for one in found.windows]
     goal_s = span.zero_s if violated_s is None and result.faults else violated_s
     recording = _Recording(
         start_s=round(span.start_s, 3),
@@ -108,16 +113,12 @@ def _violated_s(run: Run, span: Span) -> float | None:
     moments_s = [entry.at_s for entry in _violation_entries(run) if entry.kind == "violation"]
     windows = [window for found in result.unavailability.values() for window in found.windows]
     if not moments_s and "availability" in result.convicted_by and windows:
-        return max(windows, key=_length_s).start_s
+        return max(windows, key=lambda window: window.length_s).start_s
     return min(moments_s, default=span.end_s)
 
 
 def _ended_s(operation: ShownOperation) -> float:
     return operation.start if operation.end is None else operation.end
-
-
-def _length_s(window: Window) -> float:
-    return window.end_s - window.start_s
 
 
 # -- what the script plays ---------------------------------------------------------------------------------
@@ -127,13 +128,13 @@ def _frames(
     run: Run, span: Span, violated_s: float | None, elements: dict[str, int], entries: list[Entry]
 ) -> Iterator[_Frame]:
     """Observe the run again, and draw the cluster after each change. Adds to `elements` and `entries`."""
-    outages = {name: run.result.unavailability.get(name) for name in GROUPS if name in run.result.operations}
-    windows = [window for found in outages.values() if found is not None for window in found.windows]
+    windows = [window for found in run.result.unavailability.values() for window in (*found.windows, *found.unobserved)]
+    windows += [window for found in run.result.degradation.values() for window in found.windows]
     edges_s = {at_s for window in windows for at_s in (window.start_s, window.end_s)}
     edges_s |= {violated_s} if violated_s is not None else set()
     seen = Observations(run.result.nodes, is_sparse=False)
     program = load_balancer(run.result)
-    events: list[Event] = sorted(run.events, key=lambda event: event.at_s, reverse=True)
+    events: list[Event] = events_of(run)[::-1]
     drawn, version = None, -1
     for at_s in sorted({span.start_s, *edges_s, *(event.at_s for event in events if event.at_s > span.start_s)}):
         while events and events[-1].at_s <= at_s:
@@ -143,7 +144,7 @@ def _frames(
         if seen.version == version and at_s not in edges_s:
             continue
         version = seen.version
-        seen.clients.groups = {name: _group(found, at_s) for name, found in outages.items()}
+        seen.clients.groups = {name: _group(run.result, name, at_s) for name in GROUPS if name in run.result.operations}
         status = view.status(seen)
         if violated_s is not None and at_s >= violated_s:
             status = el("h1", finding(run), data_state="down")
@@ -154,10 +155,20 @@ def _frames(
             yield _Frame(round(at_s, 3), str(status), numbers)
 
 
-def _group(found: Unavailability | None, at_s: float) -> Group:
-    windows = found.windows if found is not None else []
-    down_since_s = next((window.start_s for window in windows if window.start_s <= at_s < window.end_s), None)
-    return Group(measured_to_s=at_s, down_since_s=down_since_s)
+def _group(result: Result, name: str, at_s: float) -> Group:
+    """The state of one group of operations at a time."""
+    found, degraded = result.unavailability.get(name), result.degradation.get(name)
+    outage = _window_at(found.windows if found else [], at_s)
+    return Group(
+        measured_to_s=at_s,
+        down_since_s=outage.start_s if outage else None,
+        degraded=_window_at(degraded.windows if degraded else [], at_s),
+        is_idle=_window_at(found.unobserved if found else [], at_s) is not None,
+    )
+
+
+def _window_at(windows: Sequence[W], at_s: float) -> W | None:
+    return next((window for window in windows if window.start_s <= at_s < window.end_s), None)
 
 
 def _outage_entries(unavailability: dict[str, Unavailability]) -> list[Entry]:
@@ -234,6 +245,9 @@ def _client_lane(run: Run, lane: Lane, span: Span) -> Markup:
     outage = ""
     if found is not None:
         outage = f"longest outage {seconds(found.longest_s)}" if found.windows else "no outage"
+    degraded = next((run.result.degradation.get(name) for name, noun in GROUPS.items() if noun == lane.name), None)
+    if degraded is not None and degraded.windows and (found is None or degraded.longest_s > found.longest_s):
+        outage = f"degraded for {seconds(degraded.longest_s)}"
     return draw_lane(lane, span, el("div", outage, class_="lane-figure"))
 
 

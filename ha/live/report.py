@@ -10,24 +10,24 @@ from ha.live.availability import SPARSE_FLOOR_S
 from ha.live.observations import HISTORY_S, Observations
 from ha.report.lanes import Span
 from ha.report.markup import asset, el, folded, page, section
-from ha.report.text import plural, seconds
+from ha.report.text import degradation, plural, seconds
 from ha.spec import Topology
 
 _LEAD_S = 5.0
 """The timeline begins this long before the first fault."""
 
 
-def render(shape: Topology, seen: Observations, experiment: str, *, now_s: float, epoch_s: float) -> str:
+def render(topology: Topology, seen: Observations, experiment: str, *, now_s: float, epoch_s: float) -> str:
     """Return the page. There must be a fault. `experiment`: the file of `ha.live.saved`."""
     start_s = max(seen.faults[0].injected_s - _LEAD_S, now_s - HISTORY_S)
     span = Span(start_s, now_s, -(epoch_s % 60), epoch_s)
-    title = f"{plural(len(seen.faults), 'fault')} by hand on {shape.name}"
+    title = f"{plural(len(seen.faults), 'fault')} by hand on {topology.name}"
     entries = [entry for entry in seen.entries if entry.at_s >= seen.faults[0].injected_s]
     body = el(
         "body",
         el(
             "header",
-            el("p", el("b", title), f", {shape.timings_name} timings", class_="title"),
+            el("p", el("b", title), f", {topology.timings_name} timings", class_="title"),
             el("h1", _finding(seen, span)),
         ),
         el(
@@ -37,8 +37,8 @@ def render(shape: Topology, seen: Observations, experiment: str, *, now_s: float
             section("What happened", None, view.events(entries, span, is_linked=False)),
             section(
                 "Repeat it",
-                "This report shows outages only. A run also checks that no write is lost and no read is stale.",
-                el("pre", f"ha run {shape.name}-by-hand.yaml"),
+                "This report shows availability only. A run also checks that no write is lost and no read is stale.",
+                el("pre", f"ha run {topology.name}-by-hand.yaml"),
                 folded("The experiment", el("pre", experiment)),
             ),
         ),
@@ -54,7 +54,10 @@ def _finding(seen: Observations, span: Span) -> str:
     if writes.down_since_s is not None:
         return f"Writes were still down after {seconds(span.end_s - writes.down_since_s)}"
     since = span.clock(max(span.start_s, writes.changes[0].at_s))[:-2]
-    lengths_s = [window.end_s - window.start_s for window in writes.outages if window.end_s > span.start_s]
-    if not lengths_s:
-        return f"No outage of writes over {seconds(SPARSE_FLOOR_S)} since {since}"
-    return f"{plural(len(lengths_s), 'outage')} of writes since {since}, {seconds(sum(lengths_s))} in total"
+    lengths_s = [window.length_s for window in writes.outages if window.end_s > span.start_s]
+    outages = f"No outage of writes over {seconds(SPARSE_FLOOR_S)} since {since}"
+    if lengths_s:
+        outages = f"{plural(len(lengths_s), 'outage')} of writes since {since}, {seconds(sum(lengths_s))} in total"
+    degraded = [one for one in (*writes.degradations, writes.degraded) if one and one.end_s > span.start_s]
+    worst = max(degraded, key=lambda window: window.length_s, default=None)
+    return outages if worst is None else f"{degradation('write', worst, is_open=worst is writes.degraded)}. {outages}"

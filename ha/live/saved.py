@@ -26,7 +26,7 @@ _STORE_CLIENTS = (Workload(type="store", clients=6, rate_per_s=50), Workload(typ
 
 
 def experiment(
-    shape: Topology,
+    topology: Topology,
     faults: Sequence[Fault],
     records: Sequence[FaultRecord],
     leaders: Mapping[int, str | None],
@@ -50,14 +50,14 @@ def experiment(
     end_s = max(fault.at_s + (fault.for_s or 0.0) for fault in schedule) + _LEAD_S
     return dump(
         Scenario(
-            name=f"{shape.name}-by-hand",
-            topology=shape,
+            name=f"{topology.name}-by-hand",
+            topology=topology,
             experiment=Experiment(
                 name="by-hand",
                 claim="No acknowledged write is lost.",
-                topologies=[shape.name],
+                topologies=[topology.name],
                 duration_s=round(end_s, 1),
-                workloads=list(_API_CLIENTS if shape.count("control-plane") else _STORE_CLIENTS),
+                workloads=list(_API_CLIENTS if topology.count("control-plane") else _STORE_CLIENTS),
                 faults=schedule,
             ),
             world="real",

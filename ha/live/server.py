@@ -105,7 +105,7 @@ class Server:
 
     def __init__(
         self,
-        shape: Topology,
+        topology: Topology,
         seen: Observations,
         *,
         title: str,
@@ -116,7 +116,7 @@ class Server:
         token: str | None = None,
         net: Dialler | None = None,
     ) -> None:
-        self._shape = shape
+        self._topology = topology
         self._seen = seen
         self._title = title
         self._logs = logs
@@ -167,7 +167,7 @@ class Server:
             state = (self._seen.version, view.block(now_s))
             if state != rendered:
                 rendered = state
-                self._parts = view.parts(self._shape, self._seen, now_s=now_s, epoch_s=self._epoch_s)
+                self._parts = view.parts(self._topology, self._seen, now_s=now_s, epoch_s=self._epoch_s)
                 self._rendered.set()
                 self._rendered = trio.Event()
             await trio.sleep(_RENDER_S)
@@ -219,7 +219,7 @@ class Server:
             return _text(403, "a page of another origin may only link to this one")
         match request.method, request.path:
             case "GET", "/":
-                page = view.page(self._title, self._shape, controls=self._faults is not None)
+                page = view.page(self._title, self._topology, controls=self._faults is not None)
                 return Response(200, page.encode(), "text/html; charset=utf-8", {"cache-control": "no-store"})
             case "GET", "/events":
                 return StreamingResponse(200, self._stream, "text/event-stream", {"cache-control": "no-store"})
@@ -248,7 +248,7 @@ class Server:
             if request.path == "/faults":
                 fault = msgspec.json.decode(request.body, type=Fault)
                 problems = Problems("fault")
-                rules.manual_fault(self._shape, fault, problems.report)
+                rules.manual_fault(self._topology, fault, problems.report)
                 if problems.found:
                     return _text(400, str(problems.found[0]))
                 self._nursery.start_soon(faults.run, fault)
@@ -274,21 +274,21 @@ class Server:
             client = Client(self._net, Address(node.address, METRICS[process]))
             metrics = await _metrics(client) if "metrics" in query else ""
         html = view.panel(
-            self._shape, self._seen, node, component, log=log, metrics=metrics, controls=self._faults is not None
+            self._topology, self._seen, node, component, log=log, metrics=metrics, controls=self._faults is not None
         )
         return Response(200, html.encode(), "text/html; charset=utf-8")
 
     def _saved(self, path: str) -> Response:
         assert self._faults is not None
         faults = [one.fault for one in self._faults.injected]
-        text = experiment(self._shape, faults, self._seen.faults, self._seen.leaders, now_s=self._now_s())
+        text = experiment(self._topology, faults, self._seen.faults, self._seen.leaders, now_s=self._now_s())
         if text is None:
             return _text(404, "no fault was injected yet")
         suffix, content_type = "yaml", "application/yaml"
         if path == "/report":
             suffix, content_type = "html", "text/html; charset=utf-8"
-            text = report.render(self._shape, self._seen, text, now_s=self._now_s(), epoch_s=self._epoch_s)
-        name = f'attachment; filename="{self._shape.name}-by-hand.{suffix}"'
+            text = report.render(self._topology, self._seen, text, now_s=self._now_s(), epoch_s=self._epoch_s)
+        name = f'attachment; filename="{self._topology.name}-by-hand.{suffix}"'
         return Response(200, text.encode(), content_type, {"content-disposition": name})
 
 

@@ -6,15 +6,19 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
-from ha.history.result import NodeRecord, Window
+from ha.history.result import DegradedWindow, NodeRecord, Window
 from ha.live.availability import Group
 from ha.live.observations import Observations
 from ha.live.story import Entry, victim_name
 from ha.report.finding import victim_state
+from ha.report.lanes import degraded_requests
+from ha.report.observed import LOAD_BALANCER
 from ha.report.progress import PHASES
 from ha.report.text import GROUPS, capitalized, enumeration, plural
 
 _ENTRIES = 20
+_HARMLESS_TO_VOTES = ("delay", "bandwidth", "slow-disk", "clock-offset", "clock-rate")
+"""A member under these faults still takes part in elections."""
 
 State: TypeAlias = Literal["healthy", "degraded", "down", "waiting"]
 
@@ -39,7 +43,7 @@ class NodeState(msgspec.Struct, frozen=True, kw_only=True):
     active: list[str]
     """The components whose active instance runs here."""
     pods: int | None
-    """Ready Pods of users. None: the node runs none."""
+    """Ready Pods of users. None: the node runs none, or they are unknown."""
 
 
 class Clients(msgspec.Struct, frozen=True, kw_only=True):
@@ -48,6 +52,10 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     down_since_s: float | None
     last_outage: Window | None
+    degraded: DegradedWindow | None = None
+    """The current degradation."""
+    is_idle: bool = False
+    """No request is due, so the state is unknown."""
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,15 +88,30 @@ def health(seen: Observations) -> Health:
         names = enumeration([GROUPS[name] for name in GROUPS if name in down], "and")
         return Health("down", f"{capitalized(names)} have failed for ", round(min(down.values()), 3), _reason(seen))
     hit = _victims(seen)
-    if not seen.clients.groups or not seen.is_settled:
-        if hit and seen.is_settled:
-            return Health("waiting", f"Clients try to start while {hit}", reason=_reason(seen))
+    groups = seen.clients.groups
+    if not groups or not seen.is_settled:
+        if seen.is_settled and (hit or seen.wiped):
+            return Health("waiting", "Clients try to start" + (f" while {hit}" if hit else ""), reason=_reason(seen))
         return Health("waiting", PHASES.get(seen.phase, "Clients are starting"))
+    degraded = [(name, group.degraded) for name, group in groups.items() if group.degraded is not None]
+    if degraded:
+        name, window = max(degraded, key=lambda one: one[1].share)
+        text = f"{degraded_requests(name, window)} for "
+        return Health("degraded", text, round(window.start_s, 3), f" while {hit}" if hit else "")
+    if all(group.is_idle for group in groups.values()):
+        return Health("waiting", PHASES.get(seen.phase, "Clients send no requests"))
+    return _served(seen, hit)
+
+
+def _served(seen: Observations, hit: str) -> Health:
+    """The health of a cluster that serves its clients. `hit`: see `_victims`."""
     if hit:
         return Health("degraded", f"Clients are served while {hit}")
     broken = _broken(seen)
     if broken:
         return Health("degraded", f"Clients are served. Recovering: {enumeration(broken, 'and')}")
+    if seen.is_blind("api") or seen.is_blind(LOAD_BALANCER):
+        return Health("degraded", "Clients are served, but a part of the cluster cannot be observed")
     return Health("healthy", "Everything works")
 
 
@@ -104,15 +127,28 @@ def _victims(seen: Observations) -> str:
 
 def _reason(seen: Observations) -> str:
     """The second sentence, if the reason is known."""
+    if seen.is_halted(LOAD_BALANCER, LOAD_BALANCER):
+        return ". The load balancer does not respond"
     members = seen.members
+    if not members:
+        return ""
     running = sum(member.reachable for member in members.values())
     needed = len(members) // 2 + 1
     if running < needed:
         verb = "respond" if running > 1 else "responds"
         return f". etcd needs {needed} of its {plural(len(members), 'member')}; {running or 'none'} {verb}"
-    if seen.leader is None:
-        return ". etcd is electing a new leader"
-    return ""
+    if seen.leader is not None:
+        return ""
+    with_data = {node for node, member in members.items() if member.reachable} - seen.wiped
+    if len(with_data) < needed:
+        return f". etcd has no quorum: {len(seen.wiped & members.keys())} of its {len(members)} members lost their data"
+    hindered = {
+        victim.removesuffix("/etcd")
+        for fault in seen.faults_in_force
+        if fault.fault not in _HARMLESS_TO_VOTES
+        for victim in fault.processes or fault.nodes
+    }
+    return ". etcd is electing a new leader" if len(with_data - hindered) >= needed else ". etcd has no leader"
 
 
 def _broken(seen: Observations) -> list[str]:
@@ -126,7 +162,9 @@ def _broken(seen: Observations) -> list[str]:
 
 def _node(seen: Observations, node: NodeRecord) -> NodeState:
     faults = [fault for fault in seen.faults_in_force if node.name in fault.nodes]
-    states = list(dict.fromkeys(victim_state(fault.fault) for fault in faults))
+    states = list(dict.fromkeys(victim_state(fault.fault) for fault in faults if not fault.processes))
+    if not states and faults:  # only processes are hit
+        states = ["degraded"]
     if not states and seen.conditions.get(node.name, "True") != "True":
         states = ["NotReady"]
     pods = [pod for pod in seen.pods if pod.node == node.name]
@@ -137,13 +175,15 @@ def _node(seen: Observations, node: NodeRecord) -> NodeState:
         etcd=_etcd(seen, node.name),
         api_server=api_server_state(seen, node.name),
         active=[component for component, active in seen.active.items() if active == node.name],
-        pods=sum(pod.ready for pod in pods) if pods or node.role == "worker" else None,
+        pods=sum(pod.ready for pod in pods) if (pods or node.role == "worker") and not seen.is_blind("api") else None,
     )
 
 
 def _clients(name: str, group: Group) -> Clients:
     last = group.outages[-1] if group.outages else None
-    return Clients(name=name, down_since_s=group.down_since_s, last_outage=last)
+    return Clients(
+        name=name, down_since_s=group.down_since_s, last_outage=last, degraded=group.degraded, is_idle=group.is_idle
+    )
 
 
 def _etcd(seen: Observations, node: str) -> str:

@@ -14,13 +14,15 @@ from ha.history import (
     LeaseChange,
     MemberSample,
     NodeCondition,
+    ObserverChange,
     PodChange,
+    ProcessRestart,
     ReadyChange,
 )
-from ha.history.result import Window
+from ha.history.result import DegradedWindow, FaultRecord, Window
 from ha.report.finding import victim_state
 from ha.report.lanes import holder_node
-from ha.report.text import GROUPS, capitalized, enumeration, seconds
+from ha.report.text import GROUPS, capitalized, degradation, enumeration, seconds
 
 Kind: TypeAlias = Literal["fault", "undo", "good", "bad", "violation"]
 
@@ -33,14 +35,14 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
 
-def describe(event: Event, before: Event | None, *, leader: str | None = None) -> Entry | None:  # noqa: C901, PLR0911  (a table)
-    """What an event means. None: it needs no mention. `before`: the last event about the same thing.
-
-    `leader`: the node of the etcd leader before a fault.
-    """
+def describe(event: Event, before: Event | None) -> Entry | None:  # noqa: C901, PLR0911  (a table)
+    """What an observed change means. None: it needs no mention. `before`: the last event about the same thing."""
     match event:
-        case FaultEvent():
-            return _fault(event, leader)
+        case ProcessRestart():
+            text = f"{victim_name(event.process)} was restarted by the {event.by} after {seconds(event.after_s)}"
+            return _entry(event, text, good=True)
+        case ObserverChange():
+            return _observer(event, before)
         case MemberSample():
             return _member(event, before)
         case BackendChange():
@@ -73,6 +75,11 @@ def describe_outages(ended: Sequence[tuple[str, Window]]) -> Entry | None:
     return Entry(at_s=max(window.end_s for _, window in ended), kind="good", text=text)
 
 
+def describe_degradation(group: str, window: DegradedWindow) -> Entry:
+    """The end of a degradation."""
+    return Entry(at_s=window.end_s, kind="bad", text=degradation(group, window))
+
+
 def describe_pause(fault_s: float, written_s: float) -> Entry:
     """The first write after a fault that caused no outage."""
     text = f"Writes succeed, after a pause of at most {seconds(written_s - fault_s)}"
@@ -87,17 +94,42 @@ def _ready(ready: bool) -> str:  # noqa: FBT001  (it is what the function transl
     return "ready" if ready else "not ready"
 
 
-def _fault(event: FaultEvent, leader: str | None) -> Entry:
+def describe_fault(event: FaultEvent, in_force: Sequence[FaultRecord], *, leader: str | None) -> Entry | None:
+    """What the injection or the end of a fault means.
+
+    None: the undo of a crash, which ends with its restart instead.
+    `leader`: the node of the etcd leader before this one.
+    """
     victims = event.processes or event.nodes
-    names = enumeration([victim_name(victim) for victim in victims], "and") or event.target
+    names = _names(victims) or event.target
     if event.error:
         return Entry(at_s=event.at_s, kind=_kind(event), text=f"{event.fault} {names}: {event.error}")
-    if event.action == "undo":
-        if event.fault == "kill" and event.processes:  # the undo only waits for the restart
-            return Entry(at_s=event.at_s + event.took_s, kind="good", text=f"{names} restarted automatically")
-        return Entry(at_s=event.at_s, kind="undo", text=f"{names} {_are(victims)} restored")
-    role = " (the etcd leader)" if victims == [leader] else ""
-    return Entry(at_s=event.at_s, kind="fault", text=f"{names}{role} {_are(victims)} {victim_state(event.fault)}")
+    is_crash = event.fault == "kill" and bool(event.processes)
+    if event.action == "inject":
+        role = " (the etcd leader)" if victims in ([leader], [f"{leader}/etcd"]) else ""
+        state = "killed" if is_crash else victim_state(event.fault)
+        return Entry(at_s=event.at_s, kind="fault", text=f"{names}{role} {_are(victims)} {state}")
+    if is_crash:
+        return None
+    remaining = {
+        f"{victim_name(other)} is still {victim_state(fault.fault)}"
+        for fault in in_force
+        for other in fault.processes or fault.nodes
+        if any(_overlap(other, victim) for victim in victims)
+    }
+    text = f"{names} {_are(victims)} restored"
+    if remaining:
+        text = f"One fault of {names} has ended, but {enumeration(sorted(remaining), 'and')}"
+    return Entry(at_s=event.at_s, kind="undo", text=text)
+
+
+def _overlap(one: str, other: str) -> bool:
+    """Report whether two victims are the same, or a node and one of its processes."""
+    return one in (other, other.partition("/")[0]) or other == one.partition("/")[0]
+
+
+def _names(victims: list[str]) -> str:
+    return enumeration([victim_name(victim) for victim in victims], "and")
 
 
 def _kind(event: FaultEvent) -> Kind:
@@ -124,6 +156,16 @@ def _member(event: MemberSample, before: Event | None) -> Entry | None:
         text = "responds again" if event.reachable else "does not respond"
         return _entry(event, f"The etcd member on {event.node} {text}", good=event.reachable)
     return None
+
+
+def _observer(event: ObserverChange, before: Event | None) -> Entry | None:
+    if event.blind == (isinstance(before, ObserverChange) and before.blind):
+        return None
+    if event.subject == "api":
+        lost, found = "No API server responds: Leases, Nodes and Pods are unknown", "An API server responds again"
+    else:
+        lost, found = "The load balancer does not respond: its backends are unknown", "The load balancer responds again"
+    return _entry(event, lost if event.blind else found, good=not event.blind)
 
 
 def _node(event: NodeCondition, before: Event | None) -> Entry | None:

@@ -12,14 +12,27 @@ import msgspec
 
 from ha.history import PodChange
 from ha.history.result import FaultRecord, NodeRecord
+from ha.live.availability import Group
 from ha.live.guide import explain, tour
 from ha.live.observations import HISTORY_S, Observations
 from ha.live.snapshot import api_server_state, health
 from ha.live.story import Entry
 from ha.report.finding import victim_state
-from ha.report.lanes import Lane, Segment, Span, component_lanes, fault_lanes, outage_segment, segments
+from ha.report.lanes import (
+    Lane,
+    Segment,
+    Span,
+    component_lanes,
+    degradation_segment,
+    degraded_requests,
+    degraded_share,
+    fault_lanes,
+    outage_segment,
+    segments,
+)
 from ha.report.markup import Markup, asset, el, folded, fragment
 from ha.report.markup import page as document
+from ha.report.observed import HALTING
 from ha.report.text import GROUPS, enumeration, plural, seconds
 from ha.report.timeline import axis, backdrop, draw_group, draw_lane, fault_bands
 from ha.report.topology import Chip, NodeLook, chip_look, draw, in_order
@@ -30,9 +43,8 @@ VISIBLE_S = 60.0
 _BLOCK_S = 60.0
 """The timeline is drawn up to the end of the current block of this length."""
 _SLOW_S = 0.1
-_KILLED_S = 0.1
-"""How long the fault "kill" lasts for a process. It restarts automatically, so the user need not undo the fault."""
 _ENTRIES_SHOWN = 60
+_CHIP_LETTERS = 25
 _STAR = "★"
 _LOST = "No connection. Is the cluster still up?"
 _ENDED = "The run has ended. The terminal shows the result"
@@ -43,14 +55,14 @@ def block(now_s: float) -> int:
     return int(now_s // _BLOCK_S)
 
 
-def parts(shape: Topology, seen: Observations, *, now_s: float, epoch_s: float) -> dict[str, Markup]:
+def parts(topology: Topology, seen: Observations, *, now_s: float, epoch_s: float) -> dict[str, Markup]:
     """The parts of the page that change, by the id of their element. `epoch_s`: the wall clock at time 0."""
     end_s = (block(now_s) + 1) * _BLOCK_S
     span = Span(end_s - _BLOCK_S - HISTORY_S, end_s, -(epoch_s % 60), epoch_s, VISIBLE_S)
     return {
         "status": status(seen),
         "clients": clients(seen, span),
-        "cluster": cluster(seen, {"embedded": "embedded", "haproxy": "HAProxy"}[shape.load_balancer.engine]),
+        "cluster": cluster(seen, {"embedded": "embedded", "haproxy": "HAProxy"}[topology.load_balancer.engine]),
         "events": events(seen.entries[-_ENTRIES_SHOWN:], span),
         "components": components(seen, span),
     }
@@ -76,31 +88,53 @@ def timeline(faults: Sequence[FaultRecord], span: Span, *content: Markup) -> Mar
 
 def clients(seen: Observations, span: Span, now_s: float | None = None) -> Markup:
     """Whether requests succeed, for each group. Without `now_s`, the browser updates the length of an outage."""
-    lanes = []
-    for name, noun in GROUPS.items():
-        group = seen.clients.groups.get(name)
-        if group is None:
-            continue
-        bars = [*segments(group.changes, span), *(outage_segment(noun, window, span) for window in group.outages)]
-        if group.down_since_s is not None:
-            title = f"No {noun} succeeded, {span.interval(group.down_since_s, span.end_s)}"
-            bars.append(Segment(start_s=group.down_since_s, end_s=span.end_s, state="bad", title=title))
-            down = "" if now_s is None else seconds(now_s - group.down_since_s)
-            state = el("b", "down for ", el("span", down, data_since=round(group.down_since_s, 3)), class_="no")
-        elif group.is_slow:
-            state = el("b", "slow", class_="unknown")
-        elif group.outages:
-            last = group.outages[-1]
-            state = el("span", f"ok; last outage {seconds(last.end_s - last.start_s)}")
-        else:
-            state = el("span", "ok")
-        lanes.append(draw_lane(Lane(noun, bars), span, el("div", state, class_="lane-figure")))
+    groups = seen.clients.groups
+    lanes = [
+        draw_lane(
+            Lane(noun, _bars(name, groups[name], span)),
+            span,
+            el("div", _figure(groups[name], now_s), class_="lane-figure"),
+        )
+        for name, noun in GROUPS.items()
+        if name in groups
+    ]
     return timeline(seen.faults, span, *lanes)
 
 
+def _bars(name: str, group: Group, span: Span) -> list[Segment]:
+    bars = segments(group.changes, span)
+    bars += [degradation_segment(name, window, span) for window in group.degradations]
+    if group.degraded is not None:
+        start_s = group.degraded.start_s
+        title = f"{degraded_requests(name, group.degraded)} {span.interval(start_s, span.end_s)}"
+        bars.append(Segment(start_s=start_s, end_s=span.end_s, state="part", title=title))
+    bars += [outage_segment(GROUPS[name], window, span) for window in group.outages]
+    if group.down_since_s is not None:
+        title = f"No {GROUPS[name]} succeeded, {span.interval(group.down_since_s, span.end_s)}"
+        bars.append(Segment(start_s=group.down_since_s, end_s=span.end_s, state="bad", title=title))
+    return bars
+
+
+def _figure(group: Group, now_s: float | None) -> Markup:
+    """The current state of a group in a few words."""
+    if group.down_since_s is not None:
+        down = "" if now_s is None else seconds(now_s - group.down_since_s)
+        return el("b", "down for ", el("span", down, data_since=round(group.down_since_s, 3)), class_="no")
+    if group.degraded is not None:
+        return el("b", degraded_share(group.degraded), class_="unknown")
+    if group.is_idle:
+        return el("span", "unknown: no requests")
+    if group.is_slow:
+        return el("b", "slow", class_="unknown")
+    last = group.outages[-1] if group.outages else None
+    return el("span", "ok" if last is None else f"ok; last outage {seconds(last.end_s - last.start_s)}")
+
+
 def components(seen: Observations, span: Span) -> Markup:
-    groups = [group for group in component_lanes(seen.history(), span) if group.lanes]
-    faults = [draw_lane(lane, span) for lane in fault_lanes(seen.faults, span) if lane.segments[0].end_s > span.start_s]
+    groups = [group for group in component_lanes(seen.history(), span, seen.faults) if group.lanes]
+    faults = [
+        draw_lane(lane, span) for lane in fault_lanes(seen.faults, span) if lane.segments[-1].end_s > span.start_s
+    ]
     return timeline(seen.faults, span, *faults, *(draw_group(group, span) for group in groups))
 
 
@@ -113,7 +147,8 @@ def cluster(seen: Observations, balancer: str) -> Markup:
     leader = f"{seen.leader} leads etcd" if seen.leader else "etcd has no leader"
     active = " and the active instance of each controller" if seen.active else ""
     cuts = "".join(f"✕ {cut}. " for cut in _cuts(seen.cut_links, len(seen.nodes)))
-    note = f"{cuts}{leader}. {_STAR} marks the leader of etcd{active}. Select a part to see what it does."
+    unknown = "The API does not respond, so Leases, Nodes and Pods are unknown. " if seen.is_blind("api") else ""
+    note = f"{cuts}{leader}. {unknown}{_STAR} marks the leader of etcd{active}. Select a part to see what it does."
     return draw(seen.nodes, looks, balancer=balancer, summary=note, width=720.0)
 
 
@@ -137,15 +172,18 @@ def _cuts(links: set[tuple[str, str]], nodes: int) -> Iterator[str]:
 def _look(seen: Observations, node: NodeRecord) -> NodeLook:
     faults = [fault for fault in seen.faults_in_force if node.name in fault.nodes]
     whole = [fault for fault in faults if not any(one.startswith(f"{node.name}/") for one in fault.processes)]
-    hit = {one.partition("/")[2] for fault in faults for one in fault.processes if one.startswith(f"{node.name}/")}
-    is_off = any(fault.fault in ("kill", "pause") for fault in whole)
+    hit = {one: victim_state(fault.fault) for fault in faults for one in fault.processes}
+    is_off = any(fault.fault in HALTING for fault in whole)
     badges = list(dict.fromkeys(victim_state(fault.fault) for fault in whole))
     if seen.conditions.get(node.name, "True") != "True":
         badges.append("NotReady")
-    chips = [_chip(seen, node, name, hit=name in hit, is_off=is_off) for name in in_order(node.components)]
+    chips = [
+        _chip(seen, node, name, hit=hit.get(f"{node.name}/{name}", ""), is_off=is_off)
+        for name in in_order(node.components)
+    ]
     is_cut = any("partition" in fault.fault for fault in whole) and any(node.name in link for link in seen.cut_links)
     state = "hit cut" if is_cut else "hit" if whole else ""
-    words = ", ".join([node.name, *badges]) if badges else f"{node.name}, healthy"
+    words = ", ".join([node.name, *(badges or ["degraded" if faults else "healthy"])])
     return NodeLook(
         chips=[*chips, *_pods(seen, node, is_off=is_off)],
         badges=badges,
@@ -155,9 +193,12 @@ def _look(seen: Observations, node: NodeRecord) -> NodeLook:
     )
 
 
-def _chip(seen: Observations, node: NodeRecord, name: str, *, hit: bool, is_off: bool) -> Chip:
+def _chip(seen: Observations, node: NodeRecord, name: str, *, hit: str, is_off: bool) -> Chip:
+    """`hit`: the state into which a fault has put this process alone."""
     label, look = name, chip_look(name)
-    if name == "etcd":
+    if hit and len(f"{name}: {hit}") <= _CHIP_LETTERS:
+        label = f"{name}: {hit}"
+    elif name == "etcd":
         label = f"etcd {_STAR} leader" if seen.leader == node.name else "etcd"
     elif seen.active.get(name) == node.name and not is_off:
         label = f"{name} {_STAR}"
@@ -176,15 +217,18 @@ def _pods(seen: Observations, node: NodeRecord, *, is_off: bool) -> list[Chip]:
         kind, _, name = pod.owner.partition("/")
         return name.rpartition("-")[0] if kind == "ReplicaSet" else name or pod.name
 
-    pods = sorted((pod for pod in seen.pods if pod.node == node.name), key=lambda pod: (workload(pod), not pod.ready))
+    pods = sorted((pod for pod in seen.pods if pod.node == node.name), key=workload)
     chips = []
     for name, found in groupby(pods, key=workload):
         each = list(found)
-        dots = "".join("●" if pod.ready and not is_off else "○" for pod in each)
-        label = f"{name} {dots if len(each) <= 8 else f'● {len(each)}'}"
+        ready = 0 if is_off else sum(pod.ready for pod in each)
+        dots = "●" * ready + "○" * (len(each) - ready) if len(each) <= 8 else f"● {ready} of {len(each)}"
+        label, look = f"{name} {dots}", "pod" if ready == len(each) else "unready-pod"
+        if seen.is_blind("api") and not is_off:
+            label, look = f"{name}: unknown", "unknown"
         action = f"{plural(len(each), 'Pod')} of {name} on {node.name}"
-        chips.append(Chip(name=name, label=label, look="pod", state="off" if is_off else "", action=action))
-    if node.role == "worker" and not chips:
+        chips.append(Chip(name=name, label=label, look=look, state="off" if is_off else "", action=action))
+    if node.role == "worker" and not chips and not seen.is_blind("api"):
         chips.append(Chip(name="pods", label="no Pods", look="none", action=f"no Pods on {node.name}"))
     return chips
 
@@ -233,7 +277,7 @@ def _clock(entry: Entry, span: Span) -> str:
 
 
 def panel(
-    shape: Topology,
+    topology: Topology,
     seen: Observations,
     node: NodeRecord,
     component: str | None,
@@ -243,10 +287,10 @@ def panel(
     controls: bool,
 ) -> Markup:
     """What a part does, how to break it, and how to see it in a terminal. `log`, `metrics`: None if it has none."""
-    command = explain(node, component, insecure=shape.insecure).command
+    command = explain(node, component, insecure=topology.insecure).command
     return fragment(
         about(node, component),
-        _controls(shape, seen, node, component) if controls and component in (None, *node.components) else None,
+        _controls(topology, seen, node, component) if controls and component in (None, *node.components) else None,
         fragment(el("h3", "See it in a terminal"), el("pre", command)) if controls else None,
         folded("Log", el("pre", log or "(empty)", class_="log", tabindex="0")) if log is not None else None,
         folded("Metrics", el("pre", metrics, tabindex="0"), class_="metrics") if metrics is not None else None,
@@ -264,7 +308,7 @@ def about(node: NodeRecord, component: str | None) -> Markup:
     )
 
 
-def _controls(shape: Topology, seen: Observations, node: NodeRecord, component: str | None) -> Markup:
+def _controls(topology: Topology, seen: Observations, node: NodeRecord, component: str | None) -> Markup:
     """Buttons for the faults that can hit this part, or the one that ends them."""
     if any(node.name in fault.nodes for fault in seen.faults_in_force):
         undo = msgspec.json.encode({"node": node.name}).decode()
@@ -272,17 +316,20 @@ def _controls(shape: Topology, seen: Observations, node: NodeRecord, component: 
     part = component if component in node.components and node.role != "load-balancer" else None
     target = Target(select=node.name, component=part)  # type: ignore[arg-type]
     faults = {
-        "Kill": Fault(fault="kill", target=target, at_s=0.0, for_s=None if part is None else _KILLED_S),
+        "Kill": Fault(fault="kill", target=target, at_s=0.0),
+        **({"Stop": Fault(fault="stop", target=target, at_s=0.0)} if part else {}),
         "Freeze": Fault(fault="pause", target=target, at_s=0.0),
         "Isolate": Fault(fault="partition", target=target, at_s=0.0),
         "Slow down": Fault(fault="delay", target=target, at_s=0.0, latency_s=_SLOW_S),
     }
-    return el("p", [_button(label, fault) for label, fault in faults.items() if fits(shape, fault)], class_="buttons")
+    return el(
+        "p", [_button(label, fault) for label, fault in faults.items() if fits(topology, fault)], class_="buttons"
+    )
 
 
-def fits(shape: Topology, fault: Fault) -> bool:
+def fits(topology: Topology, fault: Fault) -> bool:
     problems = Problems("fault")
-    rules.manual_fault(shape, fault, problems.report)
+    rules.manual_fault(topology, fault, problems.report)
     return not problems.found
 
 
@@ -293,13 +340,13 @@ def _button(label: str, fault: Fault) -> Markup:
 # -- the page ----------------------------------------------------------------------------------------------
 
 
-def page(title: str, shape: Topology, *, controls: bool) -> str:
+def page(title: str, topology: Topology, *, controls: bool) -> str:
     """The page without what changes."""
     save = [
         el("button", "Save experiment", type="button", data_save="experiment", id="save"),
         el("button", "Save report", type="button", data_save="report"),
     ]
-    guide = _tour(shape) if controls and tour(shape) else None
+    guide = _tour(topology) if controls and tour(topology) else None
     reopen = el("button", "Tour", type="button", id="open-tour") if guide else None
     undo = el("button", "Restore everything", type="button", data_undo="{}", id="restore")
     earliest = -int(HISTORY_S - VISIBLE_S)
@@ -338,14 +385,15 @@ def main(
 
     return el(
         "main",
-        tour,
-        el("section", el("h2", "What clients get"), part("clients"), below_clients),
+        el("section", el("h2", "What clients get"), part("clients"), id="served"),
+        below_clients,
         el(
             "div",
             el("section", el("h2", "Cluster"), part("cluster")),
             el(
                 "aside",
                 el("section", "", id="panel", hidden="", aria_label="Selected part", class_="card"),
+                tour,
                 el("section", el("h2", "What happened"), part("events")),
             ),
             class_="panes",
@@ -355,8 +403,8 @@ def main(
     )
 
 
-def _tour(shape: Topology) -> Markup:
-    steps = tour(shape)
+def _tour(topology: Topology) -> Markup:
+    steps = tour(topology)
     shown = []
     for number, step in enumerate(steps, start=1):
         action = None
@@ -368,8 +416,11 @@ def _tour(shape: Topology) -> Markup:
         shown.append(
             el(
                 "div",
-                el("div", el("p", f"Tour, step {number} of {len(steps)}", class_="note"), el("h2", step.title), action),
-                el("div", el("p", step.text), el("p", el("b", "Look for: "), step.look_for)),
+                el("p", f"Tour, step {number} of {len(steps)}", class_="note"),
+                el("h2", step.title),
+                el("p", step.text),
+                el("p", el("b", "Look for: "), step.look_for),
+                action,
                 hidden="" if number > 1 else None,
                 class_="step",
             )

@@ -40,13 +40,13 @@ async def watch(
     def now_s() -> float:
         return trio.current_time() - begin
 
-    shape = scenario.topology
+    topology = scenario.topology
     nodes = [
-        NodeRecord(name=name, role=role, address="", components=components(shape, role))
-        for name, role in shape.node_roles.items()
+        NodeRecord(name=name, role=role, address="", components=components(topology, role))
+        for name, role in topology.node_roles.items()
     ]
     seen = Observations(nodes, is_sparse=False)
-    server = Server(shape, seen, title=scenario.name, logs=directory / "logs", now_s=now_s, wall_clock=time)
+    server = Server(topology, seen, title=scenario.name, logs=directory / "logs", now_s=now_s, wall_clock=time)
     port, connections = await _listen()
     on_ready(f"http://{_ADDRESS}:{port}/")
     async with trio.open_nursery() as nursery:
@@ -80,7 +80,9 @@ class _Tee:
         self._other.operation(operation)
         shift_s = self._earlier_s or 0.0
         completed_s = None if operation.completed_s is None else operation.completed_s + shift_s
-        self._seen.operation(replace(operation, invoked_s=operation.invoked_s + shift_s, completed_s=completed_s))
+        due_s = None if operation.due_s is None else operation.due_s + shift_s
+        invoked_s = operation.invoked_s + shift_s
+        self._seen.operation(replace(operation, due_s=due_s, invoked_s=invoked_s, completed_s=completed_s))
 
     def event(self, event: Event) -> None:
         self._other.event(event)

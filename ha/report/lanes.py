@@ -3,20 +3,26 @@
 A lane is one row: the clients' writes, an etcd member, a backend of the load balancer, a Lease. Its segments are in
 order, and each one holds the state that began with an event and lasted until the next. The clock of the timeline starts
 at the first fault. Setting up the cluster is left out.
+
+A state is drawn only as long as there is evidence for it. A time without requests, or in which the observer was blind,
+is unknown. A process is down from the fault on, although the observer notices that only at its next poll.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
+from math import inf
 from typing import Literal, NamedTuple, TypeAlias
 
 import msgspec
 
+from ha.check.availability import PAUSE_S
 from ha.check.pods import SHORT_LIVED
 from ha.check.series import availability_series
-from ha.check.summary import split_by_group
+from ha.check.summary import due_s, split_by_group
 from ha.history import (
     BackendChange,
     Event,
@@ -28,17 +34,32 @@ from ha.history import (
     PodChange,
     ReadyChange,
 )
-from ha.history.result import FaultRecord, Run, Window
-from ha.report.text import GROUPS, fault_title, in_force_until_s, seconds
+from ha.history.result import DegradedWindow, FaultRecord, Run, Window
+from ha.report.observed import (
+    LOAD_BALANCER,
+    blind_windows,
+    events_of,
+    halted_windows,
+    halting_faults,
+    hit_until_s,
+    merged,
+)
+from ha.report.text import GROUPS, degradation, fault_title, in_force_until_s, percent, seconds
 
-State: TypeAlias = Literal["good", "leads", "part", "bad", "held", "fault"]
+State: TypeAlias = Literal["good", "leads", "part", "bad", "held", "fault", "unknown"]
 """good: healthy · leads: leader of the Raft cluster · part: degraded · bad: down · held: holder of a Lease ·
-fault: a fault in force."""
+fault: a fault in force · unknown: not observed."""
 
 _BUCKETS_S = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0, 3600.0)
-_CONFLICT = re.compile("conflict|409", re.IGNORECASE)
 _HOLDER_SUFFIX = re.compile(r"_[0-9a-f-]+$")
 """The random part of a holder's identity."""
+_MEMBERS, _BACKENDS, _API_SERVERS, _LEASES, _NODES = _HEADINGS = (
+    "etcd members",
+    "Load balancer",
+    "API servers",
+    "Active instance",
+    "Nodes",
+)
 
 
 class Segment(msgspec.Struct, frozen=True, kw_only=True):
@@ -139,12 +160,12 @@ def lane_groups(run: Run) -> list[LaneGroup]:
     groups = [
         LaneGroup("Faults", fault_lanes(run.result.faults, span)),
         LaneGroup("Clients", _clients(run, span), folds=False),
-        *component_lanes(run.events, span),
+        *component_lanes(events_of(run), span, run.result.faults),
     ]
     return [group for group in groups if group.lanes]
 
 
-def component_lanes(events: Iterable[Event], span: Span) -> list[LaneGroup]:
+def component_lanes(events: Iterable[Event], span: Span, faults: Sequence[FaultRecord] = ()) -> list[LaneGroup]:
     """The state of every component, Node and workload."""
     changes: dict[str, dict[str, list[Change]]] = {heading: {} for heading in _HEADINGS}
     in_order = sorted(events, key=lambda event: event.at_s)
@@ -153,10 +174,75 @@ def component_lanes(events: Iterable[Event], span: Span) -> list[LaneGroup]:
         if found is not None:
             heading, lane, change = found
             changes[heading].setdefault(lane, []).append(change)
+    changes["Pods"] = _pods(in_order)
+
+    member_nodes = {event.member: event.node for event in in_order if isinstance(event, MemberSample)}
+    no_api = blind_windows(in_order, "api")
+    no_balancer = merged(
+        [*blind_windows(in_order, LOAD_BALANCER), *halted_windows(faults, LOAD_BALANCER, LOAD_BALANCER)]
+    )
+
+    def corrected(heading: str, name: str, lane: list[Change]) -> list[Change]:
+        if heading == _MEMBERS:
+            return _halted(lane, faults, member_nodes[name], "etcd", _unreachable(0.0, name))
+        if heading == _API_SERVERS:
+            return _halted(lane, faults, name, "kube-apiserver", _readiness(0.0, name, ready=False))
+        if heading == _BACKENDS:
+            return covered(lane, no_balancer, unknown("the load balancer does not respond"))
+        if heading == _LEASES:
+            for node in dict.fromkeys(change.label for change in lane if change.state == "held"):
+                down = Change(0.0, "bad", "none", f"The {name} on {node} holds the Lease, but does not run")
+                lane = _halted(lane, faults, node, name, down)
+        return covered(lane, no_api, unknown("the API could not be watched"))
+
     return [
-        *(LaneGroup(heading, _lanes(found, span)) for heading, found in changes.items()),
-        LaneGroup("Pods", _pods(in_order, span)),
+        LaneGroup(heading, _lanes({name: corrected(heading, name, lane) for name, lane in lanes.items()}, span))
+        for heading, lanes in changes.items()
     ]
+
+
+def _halted(
+    changes: list[Change], faults: Iterable[FaultRecord], node: str, process: str, down: Change
+) -> list[Change]:
+    """Show a process as down from each fault on, until its next observed state or the end of the fault.
+
+    A killed leader does not lead again when it restarts. The lane of a Lease changes only if this node holds it.
+    """
+    windows = []
+    times_s = [change.at_s for change in changes]
+    for fault in halting_faults(faults, node, process):
+        after = bisect_right(times_s, fault.injected_s)
+        if not after or (changes[after - 1].state == "held" and changes[after - 1].label != node):
+            continue
+        end_s = times_s[after] if after < len(times_s) else inf
+        if fault.fault == "pause" or changes[after - 1].state not in ("leads", "held"):
+            end_s = min(end_s, hit_until_s(fault, f"{node}/{process}"))
+        windows.append(Window(fault.injected_s, end_s))
+    return covered(changes, merged(windows), down)
+
+
+def unknown(reason: str) -> Change:
+    """The state for `covered` of a time without evidence."""
+    return Change(0.0, "unknown", "unknown", f"Unknown: {reason}")
+
+
+NO_REQUEST = unknown("no request was due")
+
+
+def covered(changes: Sequence[Change], windows: Iterable[Window], cover: Change) -> list[Change]:
+    """The changes with the state `cover` during each window. Windows are in order and do not overlap."""
+    times_s = [change.at_s for change in changes]
+    result: list[Change] = []
+    taken = 0
+    for window in windows:
+        if not changes or window.end_s < times_s[0]:
+            continue
+        result += changes[taken : bisect_left(times_s, window.start_s)]
+        result.append(cover._replace(at_s=window.start_s))
+        taken = bisect_right(times_s, window.end_s)
+        if window.end_s < inf:
+            result.append(changes[taken - 1]._replace(at_s=window.end_s))
+    return [*result, *changes[taken:]]
 
 
 def fault_lanes(faults: Sequence[FaultRecord], span: Span) -> list[Lane]:
@@ -181,31 +267,37 @@ def fault_lanes(faults: Sequence[FaultRecord], span: Span) -> list[Lane]:
 
 
 def _clients(run: Run, span: Span) -> list[Lane]:
-    """Whether the operations of each group succeeded, with every outage on top."""
+    """Whether the operations of each group succeeded, with every degradation and outage on top."""
     lanes = []
     for group, operations in split_by_group(run.operations).items():
         if operations:
-            found = run.result.unavailability.get(group)
-            outages = [outage_segment(GROUPS[group], window, span) for window in (found.windows if found else [])]
-            lanes.append(Lane(GROUPS[group], [*_success(operations, span), *outages]))
+            found, degraded = run.result.unavailability.get(group), run.result.degradation.get(group)
+            idle = merged([*(found.unobserved if found else []), *_idle_windows(operations)])
+            bars = segments(covered(_success(operations, span), idle, NO_REQUEST), span)
+            bars += [degradation_segment(group, window, span) for window in (degraded.windows if degraded else [])]
+            bars += [outage_segment(GROUPS[group], window, span) for window in (found.windows if found else [])]
+            lanes.append(Lane(GROUPS[group], bars))
     return lanes
 
 
-def _success(operations: Sequence[Operation], span: Span) -> list[Segment]:
-    """Intervals in which all or only some operations succeeded, by the time of the response.
+def _idle_windows(operations: Sequence[Operation]) -> Iterator[Window]:
+    """Long times in which no request was due or outstanding, also before and after the measured load."""
+    busy = merged(Window(due_s(one), (one.completed_s or one.invoked_s) + PAUSE_S) for one in operations)
+    for window, next_s in zip(busy, [*(one.start_s for one in busy[1:]), inf], strict=True):
+        yield Window(window.end_s - (PAUSE_S if next_s < inf else 0.0), next_s)
 
-    A compare-and-set that lost against another client received the right response, so it does not count as failed.
-    """
-    counted = [operation for operation in operations if not is_lost_race(operation)]
+
+def _success(operations: Sequence[Operation], span: Span) -> list[Change]:
+    """Intervals in which all or only some operations were served, by the time of the response."""
     width_s = bucket_s(span.end_s - span.start_s, at_most=120)
-    series = availability_series(counted, span.start_s, span.end_s, bucket_s=width_s)
+    series = availability_series(operations, span.start_s, span.end_s, bucket_s=width_s)
     changes: list[Change] = []
     for at_s, ok, fail, info in zip(series.start_s, series.ok, series.fail, series.info, strict=True):
         if fail or info:
             changes.append(success(at_s, complete=False))
         elif ok or changes:
             changes.append(success(at_s, complete=True))
-    return segments(changes, span)
+    return changes
 
 
 def success(at_s: float, *, complete: bool) -> Change:
@@ -215,21 +307,30 @@ def success(at_s: float, *, complete: bool) -> Change:
     return Change(at_s, "part", "", "some requests failed")
 
 
-def is_lost_race(operation: Operation) -> bool:
-    """Report whether a compare-and-set failed because another client was faster."""
-    if operation.type != "cas" or operation.outcome != "fail":
-        return False
-    return operation.error is None or bool(_CONFLICT.search(operation.error))
+def degradation_segment(group: str, window: DegradedWindow, span: Span) -> Segment:
+    title = f"{degradation(group, window)}, {span.interval(window.start_s, window.end_s)}"
+    end_s = min(window.end_s, span.end_s)
+    return Segment(start_s=window.start_s, end_s=end_s, state="part", label=degraded_share(window), title=title)
+
+
+def degraded_requests(group: str, window: DegradedWindow) -> str:
+    """``33 % of writes failed``."""
+    return degradation(group, window).rpartition(" for ")[0]
+
+
+def degraded_share(window: DegradedWindow) -> str:
+    """``33 % failed``, ``80 % slow`` or ``50 % failed or slow``."""
+    kinds = [kind for kind, count in (("failed", window.failed), ("slow", window.slow)) if count]
+    return f"{percent(window.share)} {' or '.join(kinds)}"
 
 
 def outage_segment(noun: str, window: Window, span: Span) -> Segment:
-    length = seconds(window.end_s - window.start_s)
+    length = seconds(window.length_s)
     title = f"No {noun} succeeded for {length}, {span.interval(window.start_s, window.end_s)}"
     end_s = min(window.end_s, span.end_s)
     return Segment(start_s=window.start_s, end_s=end_s, state="bad", label=length, title=title)
 
 
-_HEADINGS = ("etcd members", "Load balancer", "API servers", "Active instance", "Nodes")
 _NODE_STATES: dict[str, State] = {"True": "good", "False": "bad", "Unknown": "bad"}
 
 
@@ -238,26 +339,33 @@ def _change(event: Event) -> tuple[str, str, Change] | None:
     at_s = event.at_s
     match event:
         case MemberSample():
-            return "etcd members", event.member, _member_state(event)
+            return _MEMBERS, event.member, _member_state(event)
         case BackendChange():
             title = f"{event.backend} is {'in rotation' if event.up else 'removed'}: {event.reason}"
-            return "Load balancer", event.backend, _up_or_down(at_s, "removed", title, up=event.up)
+            return _BACKENDS, event.backend, _up_or_down(at_s, "removed", title, up=event.up)
         case ReadyChange():
-            title = f"The API server of {event.node} is {'ready' if event.ready else 'not ready'}"
-            return "API servers", event.node, _up_or_down(at_s, "not ready", title, up=event.ready)
+            return _API_SERVERS, event.node, _readiness(at_s, event.node, ready=event.ready)
         case LeaseChange():
             label = holder_node(event.holder) or "none"
             title = f"{event.holder or 'No instance'} holds the Lease {event.name}"
-            return "Active instance", event.name, Change(at_s, "held" if event.holder else "bad", label, title)
+            return _LEASES, event.name, Change(at_s, "held" if event.holder else "bad", label, title)
         case NodeCondition():
             label = "" if event.ready == "True" else "NotReady"
             title = f"{event.node}: condition Ready is {event.ready}"
-            return "Nodes", event.node, Change(at_s, _NODE_STATES[event.ready], label, title)
+            return _NODES, event.node, Change(at_s, _NODE_STATES[event.ready], label, title)
     return None
 
 
 def _up_or_down(at_s: float, label: str, title: str, *, up: bool) -> Change:
     return Change(at_s, "good", "", title) if up else Change(at_s, "bad", label, title)
+
+
+def _readiness(at_s: float, node: str, *, ready: bool) -> Change:
+    return _up_or_down(at_s, "not ready", f"The API server of {node} is {'ready' if ready else 'not ready'}", up=ready)
+
+
+def _unreachable(at_s: float, member: str) -> Change:
+    return Change(at_s, "bad", "down", f"{member} is unreachable")
 
 
 def holder_node(identity: str) -> str:
@@ -267,7 +375,7 @@ def holder_node(identity: str) -> str:
 
 def _member_state(event: MemberSample) -> Change:
     if not event.reachable:
-        return Change(event.at_s, "bad", "down", f"{event.member} is unreachable")
+        return _unreachable(event.at_s, event.member)
     term = f"term {event.term}"
     if event.leader == event.member:
         return Change(event.at_s, "leads", f"leader, {term}", f"{event.member} leads {term}")
@@ -276,7 +384,7 @@ def _member_state(event: MemberSample) -> Change:
     return Change(event.at_s, "part", "no leader", f"{event.member} has no leader in {term}")
 
 
-def _pods(events: Sequence[Event], span: Span) -> list[Lane]:
+def _pods(events: Sequence[Event]) -> dict[str, list[Change]]:
     """Ready Pods by owner, without static Pods (the control plane) and short-lived Pods. Other lanes show those."""
     ready: dict[str, dict[str, bool]] = {}
     counts: dict[str, list[tuple[float, int]]] = {}
@@ -296,7 +404,7 @@ def _pods(events: Sequence[Event], span: Span) -> list[Lane]:
             Change(at_s, _level(n, most), "" if n == most else f"{n} of {most}", f"{n} Pods of {owner} are ready")
             for at_s, n in steps
         ]
-    return _lanes(changes, span)
+    return changes
 
 
 def _level(n: int, most: int) -> State:

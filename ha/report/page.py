@@ -7,16 +7,21 @@ figures needs no script.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from math import isfinite
 
 import msgspec
+from msgspec.structs import replace
 
-from ha.history.result import Checks, FaultRecord, Recovery, Result, Run, Unavailability
+from ha.check.series import is_refused
+from ha.check.summary import group_of
+from ha.history.result import Checks, Degradation, FaultRecord, Result, Run, Unavailability
 from ha.report import text
 from ha.report.charts import Chart, charts, table
 from ha.report.counterexample import picture
 from ha.report.finding import finding, partial_outage
-from ha.report.lanes import span_of
+from ha.report.lanes import degraded_share, span_of
 from ha.report.markup import (
     SIGN_CLASSES,
     Markup,
@@ -35,7 +40,6 @@ from ha.report.markup import (
 )
 from ha.report.timeline import timeline
 from ha.report.topology import topology
-from ha.spec import PHASES
 from ha.spec.faults import INSTANT
 
 _FAULTS_SHOWN = 3
@@ -44,6 +48,10 @@ _VIOLATIONS_LISTED = 100
 _RECOVERY = (
     "Time from the injection of the fault to the end of each phase. Writes are exact. Other phases are observed by "
     "polling (every 25 ms by default) or a watch, so the first write can appear before the election that allowed it."
+)
+_OUTCOMES = (
+    "Refused: a correct answer, such as that to a compare-and-set that lost a race against another client. It is not a "
+    "failure. Failed: not served, and certainly not applied. Unknown: no answer, so it may have been applied."
 )
 _WATCHES = "The API server ends watches every few seconds by design. Clients resume them, as they do after a failure."
 _SIMULATED = (
@@ -67,7 +75,7 @@ def _body(run: Run, replay: str | None) -> Markup:
         section("Timeline", _timeline_lead(result), timeline(run)),
         section("Checks", None, _checks(result)),
         section("Recovery", _RECOVERY, _recovery(result)) if result.recoveries else None,
-        section("Requests", None, _operations(result), _chart_figures(run, drawn)),
+        section("Requests", None, _operations(run), _chart_figures(run, drawn)),
         section("Watches", _WATCHES, _watches(result)) if result.watches else None,
         section("Cluster", None, topology(run)),
         section("Faults", None, _faults(result)),
@@ -116,20 +124,44 @@ def _tiles(result: Result) -> Markup:
     tiles = [
         ("Longest write outage", *_outage(result.unavailability.get("write"))),
         ("Longest read outage", *_outage(result.unavailability.get("read"))),
+        ("Longest write degradation", *_degradation(result.degradation.get("write"))),
+        ("Longest read degradation", *_degradation(result.degradation.get("read"))),
         ("Lost writes", *_lost_writes(result)),
         ("Write latency", text.milliseconds(write.p50_ms if write else None), _p99(write.p99_ms if write else None)),
         ("Read latency", text.milliseconds(read.p50_ms if read else None), _p99(read.p99_ms if read else None)),
         _cost(result),
     ]
     cells = [el("div", el("dt", name), el("dd", value, el("small", small))) for name, value, small in tiles]
-    return el("dl", cells, class_="tiles")
+    return el("dl", cells, class_="tiles of-run")
 
 
 def _outage(found: Unavailability | None) -> tuple[str, str]:
-    if found is not None and not found.windows and found.threshold_s is not None:
-        return "none", f"over {text.seconds(found.threshold_s)}"
-    longest, total = text.outage(found)
-    return longest, f"{total} in all" if found is not None else "not measured"
+    if found is None:
+        return "—", "not measured"
+    unobserved_s = sum(window.length_s for window in found.unobserved)
+    unknown = f"; {text.seconds(unobserved_s)} unknown" if unobserved_s else ""
+    if not found.windows and found.threshold_s is not None:
+        return "none seen" if unknown else "none", f"over {text.seconds(found.threshold_s)}{unknown}"
+    at_least = "≥ " if _is_longest_open(found) else ""
+    return at_least + text.seconds(found.longest_s), f"{text.seconds(found.total_s)} in all{unknown}"
+
+
+def _degradation(found: Degradation | None) -> tuple[str, str]:
+    if found is None:
+        return "—", "not measured"
+    if not found.windows:
+        return "none", ""
+    longest = max(found.windows, key=lambda window: window.length_s)
+    at_least = "≥ " if _is_longest_open(found) else ""
+    return at_least + text.seconds(found.longest_s), degraded_share(longest)
+
+
+def _is_longest_open(found: Unavailability | Degradation) -> bool:
+    """Report whether the longest window ended only with the load."""
+    if isinstance(found, Degradation) and found.episodes and found.windows[-1].end_s < found.episodes[-1].end_s:
+        return False
+    lengths_s = [window.length_s for window in found.windows]
+    return found.open_ended and bool(lengths_s) and lengths_s[-1] == max(lengths_s)
 
 
 def _lost_writes(result: Result) -> tuple[str, str]:
@@ -154,7 +186,8 @@ def _cost(result: Result) -> tuple[str, str, str]:
 def _timeline_lead(result: Result) -> str:
     start = "the first fault" if result.faults else "the start of the load"
     shaded = " Faults are shaded." if result.faults else ""
-    return f"Time since {start}.{shaded} Thin line: healthy. Amber: degraded. Red: down. Point at a bar for details."
+    legend = "Thin line: healthy. Amber: degraded. Red: down. Dashed: unknown."
+    return f"Time since {start}.{shaded} {legend} Point at a bar for details."
 
 
 # -- checks ------------------------------------------------------------------------------------------------
@@ -207,64 +240,72 @@ def _counterexample(result: Result) -> Markup:
 
 
 def _recovery(result: Result) -> Markup:
-    """A bar per phase and fault. With many faults the worst of all comes first."""
+    """A bar per phase and fault, in order of time. With many faults the worst of all comes first."""
     taken_s = [value for one in result.recoveries for value in one.phases_s.values() if value is not None]
-    longest_s = max([value for value in taken_s if value != float("inf")], default=0.0) or 1.0
-    each = [_recovery_of(one, longest_s, alone=len(result.recoveries) == 1) for one in result.recoveries]
+    longest_s = max(filter(isfinite, taken_s), default=0.0) or 1.0
+    worst = _phase_bars(text.recovery_phases(result), longest_s)
+    if len(result.recoveries) == 1:
+        return worst
+    each = [
+        fragment(
+            el("h3", f"Fault {one.fault}: {one.target}"),
+            _phase_bars(text.recovery_phases(replace(result, recoveries=[one])), longest_s),
+        )
+        for one in result.recoveries
+    ]
     if len(each) <= _FAULTS_SHOWN:
         return fragment(each)
-    never = sorted({phase for one in result.recoveries for phase in one.not_reached})
-    worst = Recovery(fault=-1, target="", phases_s=result.recovery, not_reached=never)
-    return fragment(
-        el("h3", "Worst of all faults"),
-        _recovery_of(worst, longest_s, alone=True),
-        folded(f"Each of the {len(each)} faults", each),
+    return fragment(el("h3", "Worst of all faults"), worst, folded(f"Each of the {len(each)} faults", each))
+
+
+def _phase_bars(rows: Sequence[text.PhaseRow], longest_s: float) -> Markup:
+    if not rows:
+        return el("p", "No phase of recovery applies.", class_="note")
+    return el(
+        "div", [fragment(el("div", text.PHASES[row.phase]), _phase_bar(row, longest_s)) for row in rows], class_="bars"
     )
 
 
-def _recovery_of(one: Recovery, longest_s: float, *, alone: bool) -> Markup:
-    cells: list[Markup] = []
-    for phase in PHASES:
-        value = None if phase in one.not_reached else one.phases_s.get(phase)
-        if value is not None or phase in one.not_reached:
-            cells += [el("div", text.PHASES[phase]), _phase_bar(phase, value, longest_s)]
-    return fragment(
-        None if alone else el("h3", f"Fault {one.fault}: {one.target}"),
-        el("div", *cells, class_="bars") if cells else None,
-    )
-
-
-def _phase_bar(phase: str, value: float | None, longest_s: float) -> Markup:
-    if value is None or value == float("inf"):
-        return el("div", el("span", text.NOT_REACHED, class_="no"), class_="cell")
+def _phase_bar(row: text.PhaseRow, longest_s: float) -> Markup:
+    if row.taken_s is None or not isfinite(row.taken_s):
+        return el("div", row.note or text.NOT_REACHED, class_="unknown")
     bar = el(
         "svg",
-        el("title", f"{text.PHASES[phase]}: {text.seconds(value)}"),
+        el("title", f"{text.PHASES[row.phase]}: {text.seconds(row.taken_s)}"),
         el("rect", x=0, y=0, width="100%", height=14, rx=3, class_="bar"),
         role="img",
-        style=f"width:{max(0.4, value / longest_s * 82):.2f}%",
+        style=f"width:{max(0.4, row.taken_s / longest_s * 82):.2f}%",
     )
-    return el("div", bar, el("span", text.seconds(value)), class_="cell")
+    return el("div", bar, el("span", text.seconds(row.taken_s)), class_="cell")
 
 
 # -- requests ----------------------------------------------------------------------------------------------
 
 
-def _operations(result: Result) -> Markup:
+def _operations(run: Run) -> Markup:
+    result, refused = run.result, _refusals(run)
     rows = []
     for group, counts in text.operations(result):
         figures = figure_cells(
             text.count(counts.ok),
-            text.count(counts.fail),
+            text.count(refused[group]),
+            text.count(counts.fail - refused[group]),
             text.count(counts.info),
             text.milliseconds(counts.p50_ms),
             text.milliseconds(counts.p99_ms),
             text.milliseconds(counts.max_ms),
             *text.outage(result.unavailability.get(group)),
+            ", ".join(filter(None, _degradation(result.degradation.get(group)))).removesuffix(", not measured"),
         )
         rows.append([el("th", group, scope="row"), *figures])
-    headings = ["", "ok", "failed", "unknown", "p50", "p99", "max", "longest outage", "all outages"]
-    return grid(headings, rows, figures_from=1)
+    headings = ["", "ok", "refused", "failed", "unknown", "p50", "p99", "max"]
+    headings += ["longest outage", "all outages", "longest degradation"]
+    return fragment(grid(headings, rows, figures_from=1), el("p", _OUTCOMES, class_="note"))
+
+
+def _refusals(run: Run) -> Counter[str]:
+    """The number of correct refusals in each group."""
+    return Counter(group_of(operation) for operation in run.operations if is_refused(operation))
 
 
 def _watches(result: Result) -> Markup:
@@ -281,7 +322,7 @@ def _chart_figures(run: Run, drawn: Mapping[str, Chart]) -> Markup:
         el(
             "figure",
             el("h3", chart.title),
-            el("div", "", class_="plot", role="img", aria_label=_chart_summary(name, run.result), data_chart=name),
+            el("div", "", class_="plot", role="img", aria_label=_chart_summary(name, run), data_chart=name),
             el("noscript", el("p", "The chart needs JavaScript. The table below has the same figures.")),
             class_="chart",
         )
@@ -290,10 +331,12 @@ def _chart_figures(run: Run, drawn: Mapping[str, Chart]) -> Markup:
     return fragment(figures, folded("The figures of both charts as a table", _figure_table(run)))
 
 
-def _chart_summary(name: str, result: Result) -> str:
-    charted = [(group, counts) for group, counts in text.operations(result) if group in text.CHARTED]
+def _chart_summary(name: str, run: Run) -> str:
+    charted = [(group, counts) for group, counts in text.operations(run.result) if group in text.CHARTED]
     if name == "throughput":
         total = {o: sum(getattr(c, o) for _, c in charted) for o in ("ok", "fail", "info")}
+        refused = _refusals(run)
+        total["fail"] -= sum(refused[group] for group, _ in charted)
         return f"Reads and writes per second. Total: {total['ok']} ok, {total['fail']} failed, {total['info']} unknown."
     parts = [
         f"{group}: median {text.milliseconds(c.p50_ms)}, 99th percentile {text.milliseconds(c.p99_ms)}, "
@@ -331,8 +374,11 @@ def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
     if fault.undone_s is None and fault.fault in INSTANT:
         undone = "nothing to undo"
     facts = [("injected at", text.seconds(fault.injected_s)), ("undone at", undone), ("nodes", ", ".join(fault.nodes))]
+    if fault.fault == "kill" and fault.restarts:  # the restart ends a crash, and its undo does nothing
+        del facts[1]
     if fault.processes:
         facts.append(("processes", ", ".join(fault.processes)))
+    facts += [(one.process, f"restarted by the {one.by} after {text.seconds(one.after_s)}") for one in fault.restarts]
     facts += [(f"evidence, {victim}", text.evidence_details(seen)) for victim, seen in fault.evidence.items()]
     facts += [(f"undone, {victim}", text.evidence_details(seen)) for victim, seen in fault.undo_evidence.items()]
     if fault.error:
@@ -348,7 +394,7 @@ def _environment(result: Result) -> Markup:
     """The command, the machine, versions and timings."""
     has_balancer = any(node.role == "load-balancer" for node in result.nodes)
     place = text.machine_facts(result.machine, result.versions)
-    how = [
+    facts = [
         ("started", result.started),
         ("duration", text.seconds(result.duration_s)),
         ("ready in", text.seconds(result.ready_s)),
@@ -359,7 +405,7 @@ def _environment(result: Result) -> Markup:
         ("load", text.arrivals(result.arrivals)),
     ]
     if result.wall_s is not None and result.trace_digest is not None:
-        how += [("real time", text.seconds(result.wall_s)), ("digest", result.trace_digest)]
+        facts += [("real time", text.seconds(result.wall_s)), ("digest", result.trace_digest)]
     timings = ((name.replace("_", " "), text.seconds(value)) for name, value in result.timings_s.items())
     return fragment(
         el("pre", result.repeat),
@@ -367,7 +413,7 @@ def _environment(result: Result) -> Markup:
         el("p", "Files: ", el("code", result.run_dir)),
         el(
             "div",
-            el("div", el("h3", "Run"), fact_table(how)),
+            el("div", el("h3", "Run"), fact_table(facts)),
             el("div", el("h3", "Machine and versions"), fact_table(place)),
             el("div", el("h3", f"Timings: {result.timings}"), fact_table(timings)),
             class_="columns facts",

@@ -23,6 +23,7 @@ _HEIGHTS: dict[State, tuple[float, float]] = {
     "fault": (0, 18),
     "part": (2.5, 13),
     "bad": (0, 18),
+    "unknown": (2.5, 13),
 }
 """Distance from the top, and height, in pixels."""
 _LANE_HEIGHT = 18

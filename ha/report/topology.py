@@ -33,7 +33,7 @@ class Chip(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     label: str
     look: str = "other"
-    """Selects the colour: ``etcd``, ``kube-apiserver``, ``pod``, ``unready`` or ``other``."""
+    """Selects the colour: the class ``c-<look>`` of the style sheets, or ``other``."""
     state: str = ""
     """``hit`` by a fault, ``off`` or healthy."""
     action: str | None = None
@@ -343,7 +343,7 @@ def _look(run: Run, node: NodeRecord, *, leads: bool) -> NodeLook:
             for name in in_order(node.components)
         ],
         badges=_unique(fault.fault for fault in faults),
-        state="hit" if faults and not hit else "",
+        state="hit" if any(not fault.processes for fault in faults) else "",
         is_cut=any("partition" in fault.fault for fault in faults),
     )
 

@@ -152,6 +152,9 @@ $("back").addEventListener("input", scrollTimeline);
 setInterval(() => { if (document.querySelector("[data-since]")) tick(); }, 100);
 setInterval(tick, 300); // enough to move the timeline, and half the cost
 setInterval(refreshPanel, 1000);
-if ($("tour")) turn(0);
+if ($("tour")) {
+  turn(0);
+  $("tour").hidden = matchMedia("(max-width: 980px)").matches; // there it would cover the cluster
+}
 takeToken();
 connect();

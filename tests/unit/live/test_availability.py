@@ -2,7 +2,7 @@ import pytest
 
 from ha.check.availability import unavailability
 from ha.history import Operation, Outcome
-from ha.history.result import Window
+from ha.history.result import DegradedWindow, Window
 from ha.live.availability import Availability
 from tests.unit.report.sample import sample
 
@@ -135,3 +135,56 @@ def test_slow_network_is_no_series_of_outages() -> None:
     clients.add(write(9.0, 9.01))
     clients.measure(9.1)
     assert [change.state for change in group.changes] == ["part", "good"]
+
+
+def third_fails(clients: Availability, rate_per_s: int, bad_s: range, until_s: int) -> list[DegradedWindow]:
+    """Send writes of which every third fails in some seconds. Returns the degradations that were reported as over."""
+    ended = []
+    for second in range(until_s):
+        for i in range(rate_per_s):
+            at_s = second + i / rate_per_s
+            clients.add(write(at_s, at_s + 0.002, "fail" if second in bad_s and i % 3 == 0 else "ok", client=i))
+        assert clients.measure(second + 1) == []
+        ended += [window for _, window in clients.ended_degradations]
+    return ended
+
+
+@pytest.mark.parametrize("rate_per_s", [3, 30])
+def test_degradation_is_shown_while_it_lasts_and_reported_once(rate_per_s: int) -> None:
+    """At the higher rate it has more requests than are kept."""
+    during = Availability(is_sparse=True)
+    assert third_fails(during, rate_per_s, range(5, 45), 15) == []
+    current = during.groups["write"].degraded
+    assert current is not None
+    assert (current.start_s, current.share) == pytest.approx((5, 1 / 3), abs=0.03)
+
+    after = Availability(is_sparse=True)
+    (window,) = third_fails(after, rate_per_s, range(5, 45), 70)
+    assert (window.start_s, window.share) == pytest.approx((5, 1 / 3), abs=0.03)
+    assert 44 <= window.end_s <= 45
+    assert after.groups["write"].degraded is None
+
+
+def test_failures_with_pauses_between_them_are_one_outage_and_no_degradation() -> None:
+    clients = Availability(is_sparse=True)
+    clients.add(write(1.0, 1.01))
+    for at_s in (2.0, 2.5, 3.0, 4.5, 5.0, 5.5):
+        clients.add(write(at_s, at_s + 0.01, "fail", client=int(2 * at_s)))
+        assert clients.measure(at_s + 0.1) == []
+    assert clients.groups["write"].down_since_s == 2.0
+    clients.add(write(5.55, 5.6))
+    assert clients.measure(5.7) == [("write", Window(2.0, 5.6))]
+    clients.measure(20.0)
+    assert clients.groups["write"].degradations == []
+
+
+def test_time_without_requests_is_unknown() -> None:
+    clients = Availability(is_sparse=True)
+    clients.add(write(1.0, 1.01))
+    clients.measure(1.5)
+    clients.measure(9.0)
+    group = clients.groups["write"]
+    assert group.is_idle
+    clients.add(write(9.5, 9.51))
+    clients.measure(9.6)
+    assert [(one.at_s, one.state) for one in group.changes] == [(1.01, "good"), (1.01, "unknown"), (9.51, "good")]

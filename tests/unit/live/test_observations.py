@@ -7,7 +7,8 @@ from tests.unit.report.sample import BOOT_S, END_S, KILL_S, VICTIM, sample
 
 
 def test_leader_changes_when_its_node_dies() -> None:
-    assert observed(KILL_S).leader == VICTIM
+    assert observed(KILL_S - 0.01).leader == VICTIM
+    assert observed(KILL_S).leader is None, "it is dead before the observer notices"
     assert observed(KILL_S + 1).leader == "control-plane-3"
 
 

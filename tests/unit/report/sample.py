@@ -72,7 +72,7 @@ def _operation(rng: random.Random, workload: str, type_: OperationType, at_s: fl
     elif BOOT_S < at_s < BOOT_S + 0.8:
         taken_s *= 2.2
     elif type_ == "cas" and rng.random() < 0.06:
-        outcome, error = "fail", "Conflict: 409"
+        outcome, error = "fail", "409 Conflict"
     return Operation(
         workload=workload,
         client=n % 8,

@@ -1,9 +1,11 @@
 import msgspec
+import pytest
+from msgspec.structs import replace
 
-from ha.history import LeaseChange, MemberSample, Operation, PodChange, ReadyChange
-from ha.history.result import Run
+from ha.history import LeaseChange, MemberSample, ObserverChange, Operation, PodChange, ReadyChange
+from ha.history.result import Degradation, DegradedWindow, FaultRecord, Restart, Run, Unavailability, Window
 from ha.report.lanes import Lane, bucket_s, lane_groups, span_of
-from tests.unit.report.sample import BOOT_S, KILL_S, sample
+from tests.unit.report.sample import BOOT_S, END_S, KILL_S, VICTIM, sample
 
 RUN = sample()
 
@@ -28,7 +30,7 @@ def test_segments_of_a_lane_are_in_order_and_do_not_overlap() -> None:
 def test_member_lane_shows_leadership_term_and_absence() -> None:
     lane = lanes(RUN, "etcd members")["control-plane-2"]
     assert [(s.state, s.label) for s in lane.segments] == [("leads", "leader, term 2"), ("bad", "down"), ("good", "")]
-    assert lane.segments[1].start_s == KILL_S + 0.02
+    assert lane.segments[1].start_s == KILL_S, "it is dead before the observer notices"
 
 
 def test_clock_starts_at_the_first_fault() -> None:
@@ -76,7 +78,8 @@ def test_repeated_fault_shares_a_lane_unless_it_overlaps() -> None:
 
 def test_lease_lane_names_its_holders() -> None:
     lane = lanes(RUN, "Active instance")["kube-controller-manager"]
-    assert [s.label for s in lane.segments] == ["control-plane-2", "control-plane-1"]
+    assert [s.label for s in lane.segments] == ["control-plane-2", "none", "control-plane-1"]
+    assert lane.segments[0].end_s == KILL_S
 
 
 def test_lease_lane_names_the_node_and_its_title_the_whole_holder() -> None:
@@ -136,7 +139,7 @@ def test_interval_is_degraded_when_any_request_failed() -> None:
 
 
 def test_lost_compare_and_set_is_not_a_failure() -> None:
-    won, lost = operation(0.05, "ok", type_="cas"), operation(0.06, "fail", type_="cas", error="Conflict")
+    won, lost = operation(0.05, "ok", type_="cas"), operation(0.06, "fail", type_="cas", error="409 Conflict")
     assert states(won, lost) == ["good"]
     assert states(won, operation(0.06, "fail", type_="cas", error="connection refused")) == ["part", "good"]
 
@@ -162,3 +165,64 @@ def test_pods_of_rollouts_have_no_rows() -> None:
     made = PodChange(**pod, ready=True, owner="ReplicaSet/rollout-7-5d")
     run = msgspec.structs.replace(RUN, events=[*RUN.events, made])
     assert lanes(run, "Pods") == lanes(RUN, "Pods")
+
+
+def with_result(**fields: object) -> Run:
+    return replace(RUN, result=replace(RUN.result, **fields))
+
+
+def fault(name: str, node: str, start_s: float, end_s: float, **fields: object) -> FaultRecord:
+    return replace(RUN.result.faults[0], fault=name, nodes=[node], injected_s=start_s, undone_s=end_s, **fields)
+
+
+def state_at(lane: Lane, at_s: float) -> str:
+    """The state that is drawn on top."""
+    return [segment.state for segment in lane.segments if segment.start_s <= at_s < segment.end_s][-1]
+
+
+def test_degradation_is_drawn_with_its_share() -> None:
+    window = DegradedWindow(8.0, 12.0, requests=300, failed=99, slow=0)
+    found = Degradation(longest_s=4.0, total_s=4.0, share=0.33, windows=[window], slow_s=0.1)
+    lane = lanes(with_result(degradation={"write": found}), "Clients")["writes"]
+    (segment,) = [one for one in lane.segments if one.label == "33 % failed"]
+    assert (segment.start_s, segment.end_s, state_at(lane, 10)) == (8.0, 12.0, "part")
+
+
+def test_time_without_a_due_request_is_not_healthy() -> None:
+    found = Unavailability(longest_s=0.0, total_s=0.0, unobserved=[Window(8.0, 11.0)])
+    reported = with_result(unavailability={"write": found})
+    older = replace(RUN, operations=[one for one in RUN.operations if not 8 < one.invoked_s < 11])
+    for run in (reported, older):
+        lane = lanes(run, "Clients")["writes"]
+        assert [state_at(lane, at_s) for at_s in (7.9, 8.1, 10.9, 11.2)] == ["good", "unknown", "unknown", "good"]
+
+
+@pytest.mark.parametrize("name", ["kill", "stop", "pause"])
+@pytest.mark.parametrize(("version", "api"), [("0.1.0", "unknown"), ("0.2.0", "good")])
+def test_backends_of_a_dead_load_balancer_are_unknown(name: str, version: str, api: str) -> None:
+    """The first version also watched the API through it."""
+    run = with_result(faults=[fault(name, "load-balancer", 8.0, 11.0)], versions={"ha-testbed": version})
+    backend = lanes(run, "Load balancer")["control-plane-1"]
+    assert [state_at(backend, at_s) for at_s in (7, 9, 12)] == ["good", "unknown", "good"]
+    assert not backend.is_steady
+    assert state_at(lanes(run, "Nodes")["worker-1"], 9) == api
+
+
+def test_lanes_of_the_api_are_unknown_while_the_observer_is_blind() -> None:
+    blind = [ObserverChange(at_s=at_s, subject="api", blind=at_s != 11) for at_s in (8.0, 11.0, END_S - 1)]
+    run = replace(RUN, events=[*RUN.events, *blind])
+    for heading in ("Active instance", "Nodes", "Pods"):
+        for lane in lanes(run, heading).values():
+            assert [state_at(lane, at_s) == "unknown" for at_s in (7, 9, 12, END_S)] == [False, True, False, True]
+    assert state_at(lanes(run, "Nodes")[VICTIM], 11.5) == "bad", "it changed in the meantime"
+    assert lanes(run, "Load balancer") == lanes(RUN, "Load balancer")
+
+
+def test_crashed_follower_is_down_until_its_restart_even_if_no_poll_noticed() -> None:
+    process = "control-plane-1/etcd"
+    crash = fault(
+        "kill", "control-plane-1", 8.0, 12.0, processes=[process], restarts=[Restart(process, 0.25, "kubelet")]
+    )
+    run = with_result(faults=[crash])
+    assert [state_at(lanes(run, "etcd members")["control-plane-1"], at_s) for at_s in (8.1, 8.3)] == ["bad", "good"]
+    assert lanes(run, "API servers")["control-plane-1"].is_steady

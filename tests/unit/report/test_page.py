@@ -1,13 +1,15 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 import msgspec
 import pytest
 
-from ha.history.result import Claim, Run, Unavailability, WatchCounts
+from ha.history.result import Claim, Degradation, DegradedWindow, Run, Unavailability, WatchCounts, Window
+from ha.live import replay
+from ha.report import directory, text, timeline
 from ha.report import page as report
-from ha.report import text, timeline
 from ha.report.finding import finding
 from ha.report.markup import asset
 from tests.unit.report.sample import sample
@@ -164,3 +166,37 @@ def test_first_violation_is_shown_and_the_others_are_folded() -> None:
     lost = [f"violation number {i}." for i in range(246)]
     seen = words(checks=msgspec.structs.replace(RUN.result.checks, explanation=lost))
     assert seen.index("number 0.") < seen.index("245 more violations") < seen.index("number 1.")
+
+
+def test_recovery_is_in_order_of_time_and_names_what_was_not_observed() -> None:
+    phases_s = {"load_balancer_detection": 2.0, "raft_election": 0.5, "first_write": 0.4}
+    one = msgspec.structs.replace(RUN.result.recoveries[0], phases_s=phases_s, not_observed={"node_not_ready": "blind"})
+    seen = words(recoveries=[one])
+    order = ["first_write", "raft_election", "load_balancer_detection", "node_not_ready"]
+    assert sorted(order, key=lambda phase: seen.index(text.PHASES[phase])) == order
+    assert f"{text.PHASES['node_not_ready']} blind" in seen
+
+
+def test_lost_races_are_not_counted_as_failures(page: Page) -> None:
+    counts = RUN.result.operations["write"]
+    races = sum(one.error == "409 Conflict" for one in RUN.operations)
+    assert 0 < races < counts.fail
+    assert f"write {counts.ok:,} {races} {counts.fail - races} {counts.info}" in page.words
+
+
+def test_degradation_and_unknown_time_are_among_the_figures() -> None:
+    window = DegradedWindow(3.0, 13.0, requests=300, failed=99, slow=0)
+    found = Degradation(longest_s=10.0, total_s=10.0, share=0.33, windows=[window], slow_s=0.1)
+    idle = Unavailability(longest_s=0.0, total_s=0.0, threshold_s=0.1, unobserved=[Window(3.0, 8.0)])
+    seen = words(degradation={"write": found}, unavailability={"read": idle})
+    assert "Longest write degradation 10.0 s 33 % failed" in seen
+    assert "5.00 s unknown" in seen
+
+
+def test_run_of_the_first_release_has_a_report_and_a_replay() -> None:
+    stored = Path(__file__).parents[4] / "shared/releases/3edf6ea/run"
+    if not stored.is_dir():
+        pytest.skip("the stored run is missing")
+    run = directory.load(stored)
+    assert "Longest write degradation — not measured" in Page(report.render(run)).words
+    assert run.result.experiment in replay.render(run)
