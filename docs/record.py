@@ -1,7 +1,9 @@
-"""Draw a run as an animated SVG: the leader is killed, writes stop, a new leader is elected, the verdict appears.
+"""Record one run for the README: as an animated SVG, and as the transcript below it.
 
-    uv run ha run stacked-3 --out runs/readme
-    uv run python docs/record.py runs/readme docs/assets/run.svg
+    uv run python docs/record.py          # runs "ha run stacked-3"; use a quiet machine
+    uv run python docs/record.py RUN_DIR  # uses a finished run
+
+It writes ``docs/assets/run.svg``, and replaces the transcript in ``README.md`` and in every page of the manual.
 
 Every tick is a write of that run at the time of its response, and every time is measured. Only the speed is changed:
 the second around the fault is shown in slow motion. The SVG needs no script, and follows the colours of the reader.
@@ -9,9 +11,11 @@ the second around the fault is shown in slow motion. The SVG needs no script, an
 
 from __future__ import annotations
 
+import json
+import re
+import subprocess  # noqa: TID251  (it runs the command of the README)
 import sys
 from html import escape
-from itertools import pairwise
 from pathlib import Path
 
 from ha.check.summary import group_of
@@ -19,8 +23,10 @@ from ha.history import MemberSample
 from ha.history.result import Run
 from ha.report.directory import load
 from ha.report.finding import finding
+from ha.report.terminal import summary
 from ha.report.text import VERDICTS, seconds
 
+ROOT = Path(__file__).resolve().parents[1]
 WIDTH, HEIGHT = 860, 330
 LEFT, RIGHT = 30, 830
 BEFORE_S, AFTER_S = 0.15, 0.45
@@ -30,7 +36,7 @@ PLAY = (0.12, 0.72)
 
 STYLE = """
 text { font: 14px ui-monospace, SFMono-Regular, Menlo, Consolas, "DejaVu Sans Mono", monospace; fill: #17212b }
-.small { font-size: 12px; fill: #566472 } .strong { font-weight: 700 }
+.small { font-size: 12px; fill: #566472 } .strong { font-weight: 700 } .end { text-anchor: end }
 .back { fill: #ffffff; stroke: #dde3e9 } .node { fill: #f6f8fa; stroke: #8795a3 } .chip { fill: #cfe2f3 }
 .write { stroke: #2f74b0; stroke-width: 1.5 } .axis { stroke: #dde3e9 } .head { stroke: #17212b }
 .dead { fill: #bf4417 } .gap { fill: #bf4417; fill-opacity: .16 } .alarm { fill: #bf4417 } .good { fill: #0a7558 }
@@ -88,7 +94,8 @@ def draw(run: Run) -> str:
     _verdict(film, run)
     seconds_played = LOOP_S * (PLAY[1] - PLAY[0])
     slow = round(seconds_played / (BEFORE_S + AFTER_S))
-    film.add(text(RIGHT - 136, 34, f"slow motion, 1:{slow}", "small"))
+    etcd = "real" if run.result.engine == "etcd" else "embedded"
+    film.add(text(RIGHT, 34, f"{etcd} etcd, {run.result.timings} timings, slow motion 1:{slow}", "small end"))
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" role="img" '
         f'aria-label="{escape(finding(run))}"><style>{STYLE}{"".join(film.rules)}</style>'
@@ -129,7 +136,7 @@ def _leader(run: Run, at_s: float) -> str:
 
 
 def _writes(film: Film, run: Run) -> None:
-    """A tick per successful write, the outage as a gap, and a clock that starts at the fault."""
+    """A tick per successful write, the wait for the first new write, and a clock that starts at the fault."""
     start_s, end_s = film.fault_s - BEFORE_S, film.fault_s + AFTER_S
     film.add(text(LEFT, 146, "writes", "small"))
     film.add(f'<line x1="{LEFT}" x2="{RIGHT}" y1="190" y2="190" class="axis"/>')
@@ -144,16 +151,25 @@ def _writes(film: Film, run: Run) -> None:
     for at_s in done_s:
         x = film.x(at_s)
         film.add(f'<line x1="{x:.1f}" x2="{x:.1f}" y1="158" y2="188" class="write"/>', since_s=at_s)
-    gap_start_s, gap_end_s = max(pairwise(done_s), key=lambda pair: pair[1] - pair[0])
-    left, right = film.x(gap_start_s), film.x(gap_end_s)
+    resumed_s = film.fault_s + _first_write_s(run)
+    left, right = film.x(film.fault_s), film.x(resumed_s)
+    words = f"{seconds(_first_write_s(run))} until a new write succeeds"
     film.add(
         f'<rect x="{left:.1f}" y="154" width="{right - left:.1f}" height="36" class="gap"/>'
-        + text(left, 146, f"no write for {seconds(gap_end_s - gap_start_s)}", "strong alarm"),
-        since_s=gap_end_s,
+        + text(left, 146, words, "strong alarm"),
+        since_s=resumed_s,
     )
     for tick_ms in range(-100, 401, 100):
         at_s = film.fault_s + tick_ms / 1000
         film.add(text(film.x(at_s) - 14, 206, f"{tick_ms} ms", "small"))
+
+
+def _first_write_s(run: Run) -> float:
+    """The time from the fault to the first write that began after it and succeeded."""
+    after_s = run.result.recoveries[0].phases_s["first_write"]
+    if after_s is None or after_s > AFTER_S:
+        sys.exit(f"writes did not resume within the {seconds(AFTER_S)} that the picture shows; record another run")
+    return after_s
 
 
 def _verdict(film: Film, run: Run) -> None:
@@ -165,7 +181,7 @@ def _verdict(film: Film, run: Run) -> None:
         after_s = taken_s.get(phase)
         if after_s is not None:
             lines.append((after_s, f"{after_s * 1000:4.0f} ms  {words}"))
-    for number, (after_s, words) in enumerate(lines):
+    for number, (after_s, words) in enumerate(sorted(lines)):
         film.add(text(LEFT, 236 + 19 * number, words), since_s=film.fault_s + after_s)
     sign, word = VERDICTS[run.result.verdict]
     lost = run.result.checks.lost_writes
@@ -176,6 +192,35 @@ def _verdict(film: Film, run: Run) -> None:
     )
 
 
+def with_transcript(page: str, transcript: str) -> str:
+    """Replace each text block that begins with the first line of the transcript."""
+    title = re.escape(transcript.partition("\n")[0])
+    return re.sub(rf"(?ms)^```text\n{title}\n.*?^```$", lambda _: f"```text\n{transcript}\n```", page)
+
+
+def record(run: Run, root: Path) -> list[Path]:
+    """Write the picture and the transcripts of a run. Returns the files."""
+    picture = root / "docs/assets/run.svg"
+    picture.write_text(draw(run), encoding="utf-8")
+    transcript = "\n".join(line.rstrip() for line in summary(run).plain.strip().splitlines())
+    written = [picture]
+    for path in (root / "README.md", *sorted((root / "docs").rglob("*.md"))):
+        before = path.read_text(encoding="utf-8")
+        after = with_transcript(before, transcript)
+        if after != before:
+            path.write_text(after, encoding="utf-8")
+            written.append(path)
+    return written
+
+
+def _new_run() -> Path:
+    command = [str(Path(sys.executable).with_name("ha")), "run", "stacked-3", "--json"]
+    done = subprocess.run(command, stdout=subprocess.PIPE, check=False)  # noqa: S603  (a fixed command)
+    if done.returncode:
+        sys.exit(f"'ha run stacked-3' ended with exit code {done.returncode}; nothing was written")
+    return Path(json.loads(done.stdout)["run_dir"])
+
+
 if __name__ == "__main__":
-    directory, target = map(Path, sys.argv[1:])
-    target.write_text(draw(load(directory)), encoding="utf-8")
+    for file in record(load(Path(sys.argv[1]) if sys.argv[1:] else _new_run()), ROOT):
+        sys.stdout.write(f"wrote {file.relative_to(ROOT)}\n")
