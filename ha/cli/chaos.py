@@ -99,6 +99,11 @@ async def _inject(place: Address, token: str, fault: Fault) -> int:
                 else:
                     print(f"{event.process}: restarted by the {event.by} after {event.after_s:.2f} s", flush=True)
         nursery.cancel_scope.cancel()
+    if not events:
+        raise CommandError(
+            f"the cluster did not accept {fault.fault}. If an older version started it, run 'ha down' and 'ha up'",
+            errors.INCONCLUSIVE,
+        )
     complete = len(events) == (1 if fault.fault in INSTANT else 2)
     return errors.OK if complete and all(event.attested for event in events) else errors.INCONCLUSIVE
 

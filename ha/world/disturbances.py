@@ -1,11 +1,13 @@
 """Disturbances: what a fault leaves in force on links, disks and clocks until it is undone.
 
 Both worlds implement all of them. Disturbances add up: two cuts of the same link keep it cut until both are lifted.
-Delays and clock offsets are summed, clock rates multiplied.
+Delays and clock offsets are summed, clock rates multiplied. Lifting a disturbance releases the data and the syncs that
+wait because of it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TypeAlias
 
 import msgspec
@@ -115,6 +117,11 @@ def affected_nodes(disturbance: Disturbance) -> list[str]:
     if isinstance(disturbance, LinkDisturbance):
         return sorted({node for link in disturbance.links for node in link})
     return [disturbance.node]
+
+
+def sync_latency_s(disturbances: Iterable[Disturbance]) -> float:
+    """The latency that these disturbances of a disk add to a sync."""
+    return sum(one.latency_s for one in disturbances if isinstance(one, SlowDisk))
 
 
 def affects_disk(disturbance: DiskDisturbance | BitFlip, node: str, process: str) -> bool:

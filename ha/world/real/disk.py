@@ -36,6 +36,7 @@ from typing import NoReturn
 import trio
 
 from ha.world import DiskError, DiskFull, File, SlowDisk, TornWrite
+from ha.world.disturbances import sync_latency_s
 from ha.world.real.shared_memory import Effect, SharedMemory
 from ha.world.real.zygote.protocol import ActiveDisturbance
 from ha.world.throttle import throttle
@@ -61,21 +62,42 @@ class DiskFaults:
         """`shared` counts the effects. A client outside the cluster has no faults and needs none."""
         self._shared = shared
         self.active: Sequence[ActiveDisturbance] = ()
+        self._slowed: dict[trio.CancelScope, float] = {}
+        """The syncs that wait, each with the time at which it began."""
 
-    def before_sync(self, *, grows: bool) -> None:
-        """Call before every sync and replacement. Blocks the process, as a slow sync does. Raises OSError."""
-        if self.active:
-            time.sleep(self.sync_delay_s())
-            self.before_write(grows=grows)
+    def set_active(self, active: Sequence[ActiveDisturbance]) -> None:
+        """Replace the disturbances in force, and release the syncs that wait for a lifted one."""
+        self.active = active
+        for waiting, begun_at in self._slowed.items():
+            waiting.deadline = min(waiting.deadline, begun_at + self.latency_s)
+
+    @property
+    def latency_s(self) -> float:
+        """How much longer a sync takes."""
+        return sync_latency_s(one.disturbance for one in self.active)
+
+    async def before_sync(self, *, grows: bool) -> None:
+        """Call before every sync and replacement. Raises OSError.
+
+        A slow disk holds up the caller, not the process: that must still learn of the end of the fault.
+        """
+        if not self.active:
+            return
+        if delay_s := self.sync_delay_s():
+            with trio.move_on_after(delay_s) as waiting:
+                self._slowed[waiting] = trio.current_time()
+                try:
+                    await trio.sleep_forever()
+                finally:
+                    del self._slowed[waiting]
+        self.before_write(grows=grows)
 
     def sync_delay_s(self) -> float:
-        """Return how much longer the next sync takes."""
-        delay_s = 0.0
+        """Return how much longer the next sync takes, and count it."""
         for active in self.active:
             if isinstance(active.disturbance, SlowDisk):
                 self._count(active, "slowed")
-                delay_s += active.disturbance.latency_s
-        return delay_s
+        return self.latency_s
 
     def before_write(self, *, grows: bool) -> None:
         """Call before every write. `grows`: whether a file gets larger. Raises OSError."""
@@ -150,7 +172,7 @@ class RealFile:
         """After a failure, every later flush and sync raises the same error."""
         await trio.lowlevel.checkpoint_if_cancelled()
         with self._remembered_error():
-            self._faults.before_sync(grows=bool(self._pending))
+            await self._faults.before_sync(grows=bool(self._pending))
             if self._pending or self._must_truncate or self._must_sync:
                 is_large = len(self._pending) >= _LARGE_SYNC_BYTES
                 self._write_all(extend=True)
@@ -252,6 +274,7 @@ class RealDisk:
         """Write a temporary file, sync it, rename it, and sync the directory."""
         full = self._resolve(path)
         temporary = self._temporary(full)
+        await self._faults.before_sync(grows=bool(data))
         if len(data) > _INLINE_BYTES:
             await trio.to_thread.run_sync(self._replace, full, temporary, data)
         else:
@@ -260,7 +283,6 @@ class RealDisk:
             await trio.lowlevel.cancel_shielded_checkpoint()
 
     def _replace(self, full: Path, temporary: Path, data: bytes) -> None:
-        self._faults.before_sync(grows=bool(data))
         _write_new(temporary, data)
         temporary.replace(full)
         _sync_directory(full.parent)
@@ -275,15 +297,12 @@ class RealDisk:
         def create() -> tuple[int, deque[memoryview]]:
             return _create(temporary), deque([memoryview(piece) for piece in make()])
 
-        def write_part() -> None:
-            self._faults.before_sync(grows=True)
-            _append_part(fd, pieces)
-
         fd, pieces = await trio.to_thread.run_sync(create)
         try:
             while pieces:
                 begun_s = trio.current_time()
-                await trio.to_thread.run_sync(write_part)
+                await self._faults.before_sync(grows=True)
+                await trio.to_thread.run_sync(_append_part, fd, pieces)
                 await throttle(begun_s)
             return RealFile(temporary, self._faults)
         except BaseException:

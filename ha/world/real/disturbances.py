@@ -36,7 +36,7 @@ from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import ZygoteClient
 
 _APPLY_S = 10.0
-"""Longer than a process may compute without interruption, or wait for a slow disk."""
+"""Longer than a process may compute without interruption, or wait for the disk."""
 
 
 class Disturbances:
@@ -174,7 +174,7 @@ class ProcessDisturbances:
     ) -> None:
         """Replace the disturbances in force."""
         self._routes.set_active(active)
-        self._disk_faults.active = [one for one in active if self._affects_disk(one.disturbance)]
+        self._disk_faults.set_active([one for one in active if self._affects_disk(one.disturbance)])
         self._clock.error = clocks.get(self._node)
 
     def apply(self, request: protocol.SetDisturbances) -> protocol.DisturbancesSet:

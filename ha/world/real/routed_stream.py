@@ -55,6 +55,7 @@ class _Queue:
         """Whether the connection is not open yet, so that nothing may pass."""
         self._items: deque[tuple[float, _Item]] = deque()
         self._last_arrival = 0.0
+        self._lifts = link.lifts
         self._used_bytes = self._unacknowledged_bytes = 0
         self._waiters = trio.lowlevel.ParkingLot()
         self.reading: trio.CancelScope | None = None
@@ -71,6 +72,7 @@ class _Queue:
 
     def put(self, item: _Item) -> None:
         size = len(item) if isinstance(item, bytes) else 0
+        self._link.count_held(size)
         late_s = max(0.0, self._opens_at - trio.current_time())
         self._last_arrival = max(self._last_arrival, self._link.arrival(size) + late_s)
         self._items.append((self._last_arrival, item))
@@ -104,7 +106,19 @@ class _Queue:
         if not self._back.is_cut:
             self._used_bytes -= self._unacknowledged_bytes
             self._unacknowledged_bytes = 0
+        if self._lifts != self._link.lifts:
+            self._lifts = self._link.lifts
+            self._release()
         self.wake()
+
+    def _release(self) -> None:
+        """Let every item pass no later than if it were sent now."""
+        self._last_arrival = self._opens_at = 0.0
+        waiting, self._items = self._items, deque()
+        for at, item in waiting:
+            size = len(item) if isinstance(item, bytes) else 0
+            self._last_arrival = max(self._last_arrival, min(at, self._link.arrival(size)))
+            self._items.append((self._last_arrival, item))
 
     def wake(self) -> None:
         self._waiters.unpark_all()

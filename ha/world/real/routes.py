@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 class LinkState:
     """The disturbances of one link."""
 
-    __slots__ = ("_cuts", "_holding", "_random", "_refusals", "_shared", "bandwidths", "delays", "link")
+    __slots__ = ("_cuts", "_holding", "_random", "_refusals", "_shared", "bandwidths", "delays", "lifts", "link")
 
     def __init__(self, link: Link, shared: SharedMemory, random: Random) -> None:
         self.link, self._shared, self._random = link, shared, random
@@ -44,6 +44,8 @@ class LinkState:
         """Those that hold back data: cuts, delays and bandwidths."""
         self.delays: list[Delay] = []
         self.bandwidths: list[Bandwidth] = []
+        self.lifts = 0
+        """How often a delay or a bandwidth was lifted."""
 
     @property
     def is_cut(self) -> bool:
@@ -64,19 +66,24 @@ class LinkState:
         self._cuts = [number for number, disturbance in own if isinstance(disturbance, Cut)]
         self._refusals = [number for number, disturbance in own if isinstance(disturbance, Refuse)]
         self._holding = [number for number, disturbance in own if not isinstance(disturbance, Refuse)]
-        self.delays = [disturbance for _, disturbance in own if isinstance(disturbance, Delay)]
-        if self.bandwidths and not any(isinstance(disturbance, Bandwidth) for _, disturbance in own):
+        delays = [disturbance for _, disturbance in own if isinstance(disturbance, Delay)]
+        self.lifts += len(delays) < len(self.delays) or any(one not in delays for one in self.delays)
+        bandwidths = [disturbance for _, disturbance in own if isinstance(disturbance, Bandwidth)]
+        if any(one not in bandwidths for one in self.bandwidths):
             self._shared.free_link(self.link)
-        self.bandwidths = [disturbance for _, disturbance in own if isinstance(disturbance, Bandwidth)]
+            self.lifts += 1
+        self.delays, self.bandwidths = delays, bandwidths
 
     def latency_s(self) -> float:
         """Additional latency of data that is sent now."""
         return sum(one.latency_s + one.jitter_s * self._random.random() for one in self.delays)
 
-    def arrival(self, size_bytes: int) -> float:
-        """When data that is sent now arrives (`trio.current_time`), unless the link is cut. Counts it as held."""
+    def count_held(self, size_bytes: int) -> None:
         for number in self._holding:
             self._shared.count(number, "bytes_held", size_bytes)
+
+    def arrival(self, size_bytes: int) -> float:
+        """When data that is sent now arrives (`trio.current_time`), unless the link is cut."""
         at = trio.current_time() + self.latency_s()
         if self.bandwidths and size_bytes:
             slowest = min(one.bytes_per_s for one in self.bandwidths)
@@ -133,7 +140,10 @@ class Route:
         await self._wait_open()
         delay_s = self.latency_s()
         if delay_s:
-            await trio.sleep(delay_s)
+            with trio.move_on_after(delay_s) as waiting:
+                while True:  # a delay that is lifted releases the handshake
+                    await self._changed.wait()
+                    waiting.deadline = min(waiting.deadline, trio.current_time() + self.latency_s())
             await self._wait_open()
         if self.there.refuses():
             raise ConnectionRefusedError(errno.ECONNREFUSED, f"connection to {address} refused")

@@ -58,8 +58,8 @@ class _Helper:
     ) -> None:
         self._notifications, self._zygote = notifications, zygote
         self._disturbances, self._faults = disturbances, faults
-        self._delayed: list[tuple[float, int]] = []
-        """A heap: when to answer, and the id of the notification."""
+        self._delayed: list[tuple[float, int, float]] = []
+        """A heap: when to answer, the id of the notification, and when it arrived."""
 
     def run(self) -> NoReturn:
         """Serve until the program ends, which kills this process, or until the zygote closes the connection."""
@@ -78,6 +78,7 @@ class _Helper:
                 for message in frames.feed(data):
                     if isinstance(message, protocol.SetDisturbances):
                         self._zygote.sendall(protocol.encode_frame(self._disturbances.apply(message)))
+                        self._release()
             if self._notifications in readable:
                 self._receive()
             while self._delayed and self._delayed[0][0] <= time.monotonic():
@@ -90,7 +91,13 @@ class _Helper:
 
     def _receive(self) -> None:
         if call := seccomp.receive(self._notifications):
-            heapq.heappush(self._delayed, (time.monotonic() + self._faults.sync_delay_s(), call.id))
+            now_s = time.monotonic()
+            heapq.heappush(self._delayed, (now_s + self._faults.sync_delay_s(), call.id, now_s))
+
+    def _release(self) -> None:
+        """Shorten the waits for a disturbance that was lifted."""
+        latency_s = self._faults.latency_s
+        self._delayed = sorted((min(at, since + latency_s), number, since) for at, number, since in self._delayed)
 
     def _answer(self, number: int) -> None:
         try:

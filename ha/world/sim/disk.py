@@ -15,8 +15,8 @@ from typing import TypeAlias
 
 import trio
 
-from ha.world import DiskError, DiskFull, File, SlowDisk, TornWrite
-from ha.world.disturbances import DiskDisturbance
+from ha.world import DiskError, DiskFull, File, TornWrite
+from ha.world.disturbances import DiskDisturbance, sync_latency_s
 from ha.world.sim.clock import clock, sleep_until
 from ha.world.sim.trace import Trace
 
@@ -123,6 +123,7 @@ class SimDisk:
         self.random, self.sync_s = random, sync_s
         self._trace, self._number = trace, number
         self.disturbances: list[DiskDisturbance] = []
+        self._lifts = trio.lowlevel.ParkingLot()
         self.kill_user: Callable[[], None] = _kill_no_process
         self.syncs = 0
         self.refused = 0
@@ -148,14 +149,25 @@ class SimDisk:
             self.kill_user()
             await trio.lowlevel.checkpoint()
             raise OSError(errno.EIO, "the process died within the write")
-        extra_s = sum(one.latency_s for one in self.disturbances if isinstance(one, SlowDisk))
-        self.slowed += extra_s > 0
-        await sleep_until(clock().current_time() + self.random.uniform(*self.sync_s) + extra_s)
+        done_at = clock().current_time() + self.random.uniform(*self.sync_s)
+        if self.disturbances and (extra_s := sync_latency_s(self.disturbances)):
+            self.slowed += 1
+            with trio.move_on_at(done_at + extra_s) as waiting:
+                while True:
+                    await self._lifts.park()
+                    waiting.deadline = min(waiting.deadline, done_at + sync_latency_s(self.disturbances))
+        else:
+            await sleep_until(done_at)
         if generation != self._generation:
             raise OSError(errno.EIO, "the process is gone")
         self.syncs += 1
         self._trace.add(clock().current_time(), self._number, data)
         self.check_write(data)
+
+    def lift(self, disturbance: DiskDisturbance) -> None:
+        """End a disturbance, and release the syncs that wait because of it."""
+        self.disturbances.remove(disturbance)
+        self._lifts.unpark_all()
 
     @property
     def is_tearing(self) -> bool:

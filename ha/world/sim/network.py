@@ -11,7 +11,6 @@ import trio
 
 from ha.world import Address, CopyResult, Credentials, Identity, Stream
 from ha.world.copying import copy_streams
-from ha.world.sim.clock import clock, sleep_until
 from ha.world.sim.tls import encode_hello, verify_hello
 from ha.world.sim.wire import WINDOW_BYTES, Pipe, Wire
 
@@ -163,9 +162,7 @@ class SimNetwork:
         self._check_attached()
         wire, here, there = self.wire, self._node_ip, self.wire.node_addresses.get(address.ip, address.ip)
         await wire.wait_open(here, there)
-        now = clock().current_time()
-        answered = wire.arrival(wire.link(there, here), wire.arrival(wire.link(here, there), now, 0), 0)
-        await sleep_until(answered)
+        await wire.wait_round_trip(here, there)
         await wire.wait_open(here, there)
         self._check_attached()
         listener = wire.listeners.get(address)

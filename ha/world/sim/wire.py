@@ -23,7 +23,7 @@ import trio
 
 from ha.world import Address, Bandwidth, Cut, Delay, Refuse
 from ha.world.disturbances import LinkDisturbance
-from ha.world.sim.clock import SimClock, clock
+from ha.world.sim.clock import SimClock, clock, sleep_until
 from ha.world.sim.trace import Trace
 
 if TYPE_CHECKING:
@@ -71,6 +71,7 @@ class Wire:
         self._silent: set[str] = set()
         self._links: dict[_Direction, _Link] = {}
         self._changed = trio.Event()
+        self._lifts = trio.lowlevel.ParkingLot()
         self._connections = 0
 
     # -- links ---------------------------------------------------------------------------------------------
@@ -140,6 +141,10 @@ class Wire:
                 case Bandwidth():
                     link.bandwidths.remove(disturbance)
                     link.free_at = 0.0
+            if isinstance(disturbance, Delay | Bandwidth):
+                for pipe in link.pipes:
+                    pipe.release()
+        self._lifts.unpark_all()
         if isinstance(disturbance, Cut):
             self._restore(restored)
 
@@ -161,6 +166,21 @@ class Wire:
             link.stalled += link.cuts > 0
         while self.is_cut(source, destination) or self.is_cut(destination, source):
             await self._changed.wait()
+
+    async def wait_round_trip(self, source: str, destination: str) -> None:
+        """Wait for the round trip of a handshake. It ends sooner if a disturbance is lifted meanwhile."""
+        there, back = self.link(source, destination), self.link(destination, source)
+
+        def answered_at() -> float:
+            return self.arrival(back, self.arrival(there, clock().current_time(), 0), 0)
+
+        if not (there.delays or there.bandwidths or back.delays or back.bandwidths):
+            await sleep_until(answered_at())
+            return
+        with trio.move_on_at(answered_at()) as waiting:
+            while True:
+                await self._lifts.park()
+                waiting.deadline = min(waiting.deadline, answered_at())
 
     # -- connections ---------------------------------------------------------------------------------------
 
@@ -286,6 +306,17 @@ class Pipe:
             for at, _ in self._in_flight:
                 self._clock.call_at(at, self.arrive)
         self._room.unpark_all()
+
+    def release(self) -> None:
+        """Let everything in flight arrive no later than if it were sent now, because a delay or limit was lifted."""
+        now = self._last_arrival = self._clock.current_time()
+        for i, (at, data) in enumerate(list(self._in_flight)):
+            self._last_arrival = max(self._last_arrival, min(at, self.wire.arrival(self._link, now, len(data))))
+            self._in_flight[i] = (self._last_arrival, data)
+            self._clock.call_at(self._last_arrival, self.arrive)
+        if self._reset_at is not None:
+            self._reset_at = max(self._last_arrival, min(self._reset_at, self.wire.arrival(self._link, now, 0)))
+            self._clock.call_at(self._reset_at, self.arrive)
 
     def acknowledge(self) -> None:
         """Free the window of what was read while the way back was cut."""

@@ -437,7 +437,7 @@ class SimWorld:
             self.wire.lift(disturbance, self._directions(disturbance.links))
         elif isinstance(disturbance, DiskDisturbance):
             for disk in self._affected_disks(disturbance):
-                disk.disturbances.remove(disturbance)
+                disk.lift(disturbance)
         elif isinstance(disturbance, BitFlip):
             assert imposed.flipped is not None
             is_repaired = imposed.flipped.repair(self._affected_disks(disturbance))

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 import trio
+import trio.testing
 
 from ha import http
 from ha.world import (
@@ -512,6 +513,46 @@ async def test_a_slow_disk_delays_replacements(world: WorldUnderTest) -> None:
     await disk.replace("f", b"x")
     assert 0.2 < trio.current_time() - began < 0.2 + world.soon_s
     assert (await world.lift(SlowDisk("a", 0.2)))["slowed"] == 1
+
+
+@in_both_worlds
+async def test_lifting_a_slow_disk_releases_its_syncs_but_not_those_of_another(world: WorldUnderTest) -> None:
+    file = world.disk("a").open("f")
+    file.append(b"x")
+    await world.impose(SlowDisk("a", 60))
+    await world.impose(SlowDisk("a", 0.3))
+    began = trio.current_time()
+    with trio.fail_after(10):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(file.sync)
+            await trio.testing.wait_all_tasks_blocked()
+            await world.lift(SlowDisk("a", 60))
+    assert trio.current_time() - began >= 0.3
+    file.close()
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("slow", [Delay(BOTH, 3600), Bandwidth(BOTH, bytes_per_s=0.01)], ids=["delay", "bandwidth"])
+def test_lifting_the_last_of_two_equal_disturbances_releases_waiting_data(
+    kind: str, slow: Delay | Bandwidth, tmp_path: Path
+) -> None:
+    async def test(world: WorldUnderTest) -> None:
+        a, b = await connect(world)
+        await world.impose(slow)
+        await world.impose(slow)
+        for end in (a, b):
+            await end.send_all(bytes(100))
+        with trio.fail_after(10 + 2 * world.never_s):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(dial, world)
+                await assert_nothing_arrives(world, a)
+                await world.lift(slow)
+                await assert_nothing_arrives(world, b)
+                await world.lift(slow)
+                for end in (a, b):
+                    await receive_exactly(end, 100)
+
+    run_in(kind, test, tmp_path)
 
 
 @in_both_worlds

@@ -57,8 +57,8 @@ async def test_every_fault_is_attested_and_undone_and_the_store_recovers(tmp_pat
         events: list[FaultEvent] = []
 
         def emit(event: Event) -> None:
-            assert isinstance(event, FaultEvent)
-            events.append(event)
+            if isinstance(event, FaultEvent):
+                events.append(event)
 
         async with world.client("test") as bare, trio.open_nursery() as nursery:
             assert isinstance(bare, RealHost)

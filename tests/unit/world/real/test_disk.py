@@ -257,7 +257,7 @@ async def test_preparing_a_large_file_fails_when_the_disk_becomes_full(tmp_path:
     class FullAfterOneSync(DiskFaults):
         syncs = 0
 
-        def before_sync(self, *, grows: bool) -> None:
+        async def before_sync(self, *, grows: bool) -> None:
             self.syncs += 1
             if self.syncs > 1 and grows:
                 raise OSError(errno.ENOSPC, "No space left on device")
