@@ -87,7 +87,8 @@ _UNSUPPORTED = {
     "Cluster/MemberRemove": "members cannot be removed: the topology defines them",
     "Cluster/MemberUpdate": "members cannot be updated: the topology defines them",
     "Cluster/MemberPromote": "members cannot be promoted: a new member is promoted when it has caught up",
-    "Maintenance/MoveLeader": "the leader cannot be moved",
+    "Maintenance/MoveLeader": "the leader cannot be moved: this Raft has no leadership transfer; "
+    "`ha chaos restart etcd-leader` causes an election",
     "Maintenance/Downgrade": "the version cannot be changed",
 }
 _AUTH = """AuthEnable AuthDisable Authenticate UserAdd UserGet UserDelete UserChangePassword UserGrantRole
