@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ha.history import Operation
+from ha.history.calls import NAMED, client_name
 from ha.history.result import ShownOperation
 from ha.history.store import (
     Compact,
@@ -25,7 +26,8 @@ _MAX_CHARACTERS = 40
 
 def describe(operation: Operation) -> str:
     """Client, request, response and times of an operation."""
-    client = f"{operation.workload} client {operation.client}"
+    is_named = operation.client == NAMED
+    client = operation.workload if is_named else f"{operation.workload} client {operation.client}".lstrip()
     end = "no response" if operation.completed_s is None else f"{operation.completed_s:.6f} s"
     when = f"{operation.invoked_s:.6f} s to {end}"
     if operation.store is not None:
@@ -36,10 +38,10 @@ def describe(operation: Operation) -> str:
 def show(operation: Operation, *, response: str = "", guilty: bool = False) -> ShownOperation:
     """The operation as reports draw it. `response` replaces the description of its response."""
     if operation.store is not None:
-        client = f"{operation.workload} {operation.client} at {operation.store.member}"
+        client = f"{client_name(operation)} at {operation.store.member}"
         what = _describe_call(operation, operation.store)
     else:
-        client, what = f"{operation.workload} {operation.client}", describe_object_operation(operation)
+        client, what = client_name(operation), describe_object_operation(operation)
     return ShownOperation(
         client=client,
         what=f"{what.partition(' -> ')[0]} -> {response}" if response else what,

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from ha.check import linearizability, locks, store_model
 from ha.check.linearizability import Linearizability, counterexample, values
-from ha.check.store_facts import Facts
+from ha.check.linearizability.model import Model, adapt_calls, assumptions, check_revisions, without_revisions
 from ha.history import Operation
+from ha.history.calls import Call
+from ha.history.columns import Columns
 from ha.history.formats import History
 from ha.history.result import ShownOperation
 
 _MAX_VIOLATIONS = 10
 """Of the store's model. Further ones are counted."""
+_DEFAULT_MODEL = Model()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,6 +28,11 @@ class HistoryResult:
     """The result for operations on objects, registers or texts, if there are any."""
     store: Linearizability | None = None
     """The result for operations on the store itself, if there are any."""
+    model: Model = _DEFAULT_MODEL
+    columns: Columns | None = None
+    """The operations to which `objects` refers, if it was checked by revision."""
+    counterexample: Sequence[ShownOperation] = ()
+    """A counterexample that needs no shrinking."""
 
     def reasons(self, *, with_operations: bool) -> list[str]:
         """The explanation of the verdict. A counterexample shows the operations on objects better."""
@@ -35,10 +42,25 @@ class HistoryResult:
 
 
 def check_history(
-    history: History, *, budget: int = values.BUDGET, progress: Callable[[str], None] = lambda _: None
+    history: History,
+    *,
+    budget: int = values.BUDGET,
+    progress: Callable[[str], None] = lambda _: None,
+    model: Model = _DEFAULT_MODEL,
+    is_report: bool = False,
 ) -> HistoryResult:
-    """Check a history. `progress` gets a description of each step. Raises ValueError for an invalid history."""
-    objects = _check_objects(history, budget, progress) if history.columns is not None or history.calls else None
+    """Check a history. `progress` gets a description of each step. Raises ValueError for an invalid history.
+
+    `is_report`: the history has every client in the directory of one of etcd's robustness tests.
+    """
+    if history.etcd:
+        from ha.check.linearizability import etcd  # noqa: PLC0415  (other histories do not need it)
+
+        if model != _DEFAULT_MODEL:
+            raise ValueError("etcd's own model applies, so --initial, --revisions and --deletes do not")
+        found, shown = etcd.check(history.etcd, is_report=is_report, budget=budget)
+        return HistoryResult(verdict=found.verdict, method=found.method, objects=found, counterexample=shown)
+    objects, columns = _check_objects(history, model, budget, progress)
     store = None
     if history.store:
         progress("comparing the responses of the store with its model")
@@ -50,33 +72,71 @@ def check_history(
         method=", ".join(result.method for result in results) or "by nothing",
         objects=objects,
         store=store,
+        model=model,
+        columns=columns,
     )
 
 
 def find_counterexample(history: History, result: HistoryResult) -> list[ShownOperation]:
     """The counterexample for operations on objects; empty if they are linearizable."""
-    objects = result.objects
-    if objects is None or objects.verdict is not False:
-        return []
-    if history.columns is not None:
-        return counterexample.of_operations(objects, history.columns)
-    return counterexample.of_calls(objects, history.initial)
+    return explain(history, result)[0]
 
 
-def _check_objects(history: History, budget: int, progress: Callable[[str], None]) -> Linearizability:
-    if history.columns is not None:
+def explain(history: History, result: HistoryResult) -> tuple[list[ShownOperation], list[str]]:
+    """The counterexample for operations on objects, and the assumptions on which it rests."""
+    objects, model = result.objects, result.model
+    if objects is None or objects.verdict is not False or result.counterexample:
+        return list(result.counterexample), []
+    if result.columns is not None:
+        found = counterexample.shrink_operations(objects, result.columns, absent_deletes=model.deletes == "any")
+        return found.shown(), assumptions(found, model, result.columns)
+    initial = _initial(history, model)
+    found = counterexample.shrink_calls(objects, initial)
+    if model.deletes == "any":  # they were checked as writes
+        recorded = _calls(history, model)
+        original = dict(zip(adapt_calls(recorded, model), recorded, strict=True))
+        found = replace(found, operations=[original[one] for one in found.operations if isinstance(one, Call)])
+    calls = [call for call in objects.operations if isinstance(call, Call)]
+    return found.shown(), [*assumptions(found, replace(model, initial=initial), calls), *history.assumptions]
+
+
+def _calls(history: History, model: Model) -> Sequence[Call]:
+    """The operations that are checked by value."""
+    if history.columns is not None and model.revisions == "ignore" and not history.calls:
+        return without_revisions(history.columns)
+    return history.calls
+
+
+def _initial(history: History, model: Model) -> str | None:
+    return history.initial if model.initial is None else model.initial
+
+
+def _check_objects(
+    history: History, model: Model, budget: int, progress: Callable[[str], None]
+) -> tuple[Linearizability | None, Columns | None]:
+    """The result, and the operations to which it refers if it is that of their revisions."""
+    calls, by_revision, columns = _calls(history, model), None, None
+    if history.columns is not None and model.revisions != "ignore":
         progress("ordering operations by revision")
-        return linearizability.check_columns(history.columns, budget=budget)
-    return values.check(
-        history.calls,
-        initial=history.initial,
+        by_revision, columns = check_revisions(history.columns, model, budget)
+    if not calls or (by_revision is not None and by_revision.verdict is False):
+        return by_revision, columns
+    by_value = values.check(
+        adapt_calls(calls, model),
+        initial=_initial(history, model),
         budget=budget,
         progress=lambda keys, visited: progress(f"{keys:,} keys to search, {visited:,} configurations visited"),
     )
+    if by_revision is None or by_value.verdict is not True:
+        return by_value, None
+    return replace(by_revision, notes=[*by_revision.notes, "Revisions and values were checked separately."]), columns
 
 
 def _check_store(operations: Sequence[Operation]) -> Linearizability:
     """Compare operations with the store's model. Leases need the faults of a run, which a history does not record."""
+    from ha.check import locks, store_model  # noqa: PLC0415  (most histories do not need these)
+    from ha.check.store_facts import Facts  # noqa: PLC0415
+
     facts = Facts.of(operations)
     broken = [*store_model.violations(facts, sole=False), *locks.violations(facts)]
     more = [f"and {len(broken) - _MAX_VIOLATIONS} more"] if len(broken) > _MAX_VIOLATIONS else []

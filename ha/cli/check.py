@@ -7,14 +7,17 @@ import gc
 import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from time import perf_counter  # noqa: TID251  (it times the steps)
 
-from ha.check.recorded_history import check_history, find_counterexample
+from ha.check.linearizability.model import Model
+from ha.check.recorded_history import check_history, explain
 from ha.cli import errors
 from ha.cli.console import progress_console, show
 from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
+from ha.history.columns import OUTCOMES
 from ha.history.formats import FORMATS, History, detect
 from ha.history.jsonl import HistoryFormatError
 from ha.history.result import ShownOperation
@@ -22,14 +25,16 @@ from ha.report.check import Checked, CheckedHistory, CheckProgress, HistoryVerdi
 from ha.report.counterexample import picture
 
 _VERDICTS: dict[bool | None, HistoryVerdict] = {True: "linearizable", False: "not linearizable", None: "undecided"}
+_ETCD_CLIENTS = "client-*/operations.json"
 
 
 def check(arguments: argparse.Namespace) -> int:
-    pictures = _pictures(arguments.files, arguments.svg)
+    files = _with_whole_reports(arguments.files)
+    pictures = _pictures(files, arguments.svg)
     found: list[CheckedHistory] = []
     wrong = False
     with CheckProgress(progress_console()) as progress:
-        for file, target in zip(arguments.files, pictures, strict=True):
+        for file, target in zip(files, pictures, strict=True):
             gc.disable()  # reading creates millions of objects and no cycles
             try:
                 found.append(_check(file, target, arguments, progress))
@@ -45,6 +50,19 @@ def check(arguments: argparse.Namespace) -> int:
         if len(found) == 1 and found[0].picture:
             print(f"picture   {found[0].picture}")
     return errors.BAD_INPUT if wrong else _exit_code(found)
+
+
+def _with_whole_reports(files: Sequence[Path]) -> list[Path]:
+    """Replace the files of the clients in one of etcd's reports by its directory: together they are one history."""
+    found: list[Path] = []
+    for file in files:
+        report = file.parent.parent if len(file.parts) > 1 else Path("..")
+        is_client = file.absolute().match(_ETCD_CLIENTS) and file.exists()
+        if not is_client or len(list(report.glob(_ETCD_CLIENTS))) < 2:
+            found.append(file)
+        elif report not in found:
+            found.append(report)
+    return found
 
 
 def _exit_code(found: Sequence[CheckedHistory]) -> int:
@@ -65,14 +83,21 @@ def _check(file: Path, target: Path | None, arguments: argparse.Namespace, progr
         torn = " (its only line is incomplete)" if history.torn else ""
         raise HistoryFormatError(f"{file}: contains no operation{torn}")
     read_s = perf_counter()
+    initial = None if arguments.initial in ("nil", "null") else arguments.initial
+    model = Model(initial=initial, revisions=arguments.revisions, deletes=arguments.deletes)
     try:
-        result = check_history(history, budget=arguments.budget, progress=step)
+        result = check_history(history, budget=arguments.budget, progress=step, model=model, is_report=file.is_dir())
     except ValueError as error:
         raise HistoryFormatError(f"{file}: cannot be checked: {error}") from error
     checked_s = perf_counter()
+    notes = [*history.notes, *(result.objects.notes if result.objects else ())]
+    if result.verdict and not _has_success(history):
+        if name == "ha":
+            raise HistoryFormatError(f"{file}: no operation succeeded, so there is nothing to check")
+        notes.append("No operation succeeded, so this history shows nothing.")
     if result.verdict is False:
         step("shrinking the counterexample")
-    shown = find_counterexample(history, result)
+    shown, assumptions = explain(history, result)
     reasons = result.reasons(with_operations=not shown)
     return CheckedHistory(
         file=str(file),
@@ -89,11 +114,27 @@ def _check(file: Path, target: Path | None, arguments: argparse.Namespace, progr
         unit=history.unit,
         picture=_draw(shown, f"{file.name}: {reasons[0]}", history.unit, target) if shown else None,
         torn=history.torn,
+        notes=notes,
+        assumptions=assumptions,
+    )
+
+
+def _has_success(history: History) -> bool:
+    return (
+        (history.columns is not None and bool((history.columns.outcome == OUTCOMES["ok"]).any()))
+        or any(call.outcome == "ok" for call in history.calls)
+        or any(operation.outcome == "ok" for operation in history.store)
+        or any(record.is_acknowledged for record in history.etcd)
     )
 
 
 def _read(file: Path, name: str | None, step: Callable[[str], None]) -> tuple[str | None, History]:
     """The format and the history. Raises HistoryFormatError, also for a file that cannot be read."""
+    if clients := sorted(file.glob(_ETCD_CLIENTS)):
+        parts = [_read(client, name or "etcd", step)[1] for client in clients]
+        records = [record for part in parts for record in part.etcd]
+        note = f"The operations.json of {len(clients)} clients were checked together."
+        return "etcd", replace(parts[0], etcd=records, torn=any(part.torn for part in parts), notes=[note])
     try:
         data = file.read_bytes()
     except IsADirectoryError as error:
@@ -122,9 +163,9 @@ def _draw(shown: Sequence[ShownOperation], title: str, unit: str, target: Path |
 def _pictures(files: Sequence[Path], requested: Path | None) -> list[Path | None]:
     """The file for the drawing of each history. Files of the same name get the name of their directory."""
     if len(files) == 1:
-        return [requested or Path(f"counterexample-{files[0].stem}.svg")]
+        return [requested or Path(f"counterexample-{files[0].stem.strip('.') or 'history'}.svg")]
     if requested is None:
         return [None] * len(files)
     stems = Counter(file.stem for file in files)
-    names = [file.stem if stems[file.stem] == 1 else "-".join(file.with_suffix("").parts[-2:]) for file in files]
+    names = [file.stem if stems[file.stem] == 1 else "-".join((*file.parent.parts[-1:], file.stem)) for file in files]
     return [requested / f"{name}.svg" for name in names]

@@ -85,7 +85,8 @@ def _run(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument(
         "--chaos",
         metavar="FILE",
-        help="the experiment (default: the scenario's; for a topology, kill-etcd-leader or cold-restart)",
+        help="the experiment (default: the scenario's; for a topology, kill-etcd-leader, or cold-restart with fewer "
+        "than three etcd members; for etcd alone, store-kill-leader or store-cold-restart)",
     )
     parser.add_argument(
         "--world",
@@ -258,11 +259,28 @@ def _check(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser = commands.add_parser(
         "check",
         help="check a recorded history for linearizability",
-        description="Check histories recorded by ha, Jepsen (etcd) or Porcupine (kv). Exit code: 0 all are "
-        "linearizable, 1 one is not, 2 bad input, 3 one is undecided.",
+        description="Check histories recorded by ha, Jepsen, Knossos, Maelstrom, Porcupine, etcd's robustness tests or "
+        "your own program. Exit code: 0 all are linearizable, 1 one is not, 2 bad input, 3 one is undecided.",
     )
     parser.add_argument("files", nargs="+", type=Path, metavar="FILE", help="a history")
-    parser.add_argument("--format", metavar="NAME", help="the format (default: detected from the content)")
+    parser.add_argument(
+        "--format",
+        metavar="NAME",
+        help="ha, jepsen, jepsen-independent, jepsen-single, kv or etcd (default: detected from the content)",
+    )
+    parser.add_argument("--initial", metavar="VALUE", help="the first value of every key (default: keys are absent)")
+    parser.add_argument(
+        "--revisions",
+        choices=("shared", "per-key", "ignore"),
+        default="shared",
+        help="one counter for all keys, one for each key, or check values only (default: shared)",
+    )
+    parser.add_argument(
+        "--deletes",
+        choices=("existing", "any"),
+        default="existing",
+        help="the keys for which a delete succeeds (default: existing)",
+    )
     parser.add_argument(
         "--budget",
         type=_positive,

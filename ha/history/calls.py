@@ -5,14 +5,19 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Final, Literal, TypeAlias
 
 import msgspec
 
-from ha.history import Outcome
+from ha.history import Operation, OperationType, Outcome
 
 CallType: TypeAlias = Literal["read", "write", "cas", "append", "create", "delete"]
 """cas: write if the value is `expected`. append: add to the text. create: write if the key is absent."""
+
+NAMED: Final = -1
+"""`Operation.client` of a client with a name instead of a number. The name is part of `Operation.workload`."""
+
+_CALL_TYPES: dict[OperationType, CallType] = {"read": "read", "write": "write", "create": "create", "delete": "delete"}
 
 
 class Call(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -31,3 +36,22 @@ class Call(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     start: float
     end: float | None = None
     outcome: Outcome
+
+
+def client_name(operation: Operation) -> str:
+    return operation.workload if operation.client == NAMED else f"{operation.workload} {operation.client}".lstrip()
+
+
+def to_call(operation: Operation) -> Call | None:
+    """The operation without its revision, or None if it failed or requires a revision."""
+    if operation.outcome == "fail" or operation.type not in _CALL_TYPES:
+        return None
+    return Call(
+        client=client_name(operation),
+        key=operation.key,
+        type=_CALL_TYPES[operation.type],
+        value=operation.value,
+        start=operation.invoked_s,
+        end=operation.completed_s,
+        outcome=operation.outcome,
+    )

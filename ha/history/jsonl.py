@@ -1,8 +1,8 @@
 """Histories and events as JSON lines: one `Operation`, `WatchRecord` or `Event` per line, in the order of completion.
 
-A run may be killed while it writes a line. So a last line without a newline is *torn*: it is dropped, and reported as
-such. Any other invalid line is an error with its number, because a checker that skips lines proves nothing. These
-functions work on bytes and do no I/O.
+A run may be killed while it writes a line. So a last line that is cut off before its newline is *torn*: it is dropped,
+and reported as such. Any other invalid line is an error with its number, because a checker that skips lines proves
+nothing. These functions work on bytes and do no I/O.
 """
 
 from __future__ import annotations
@@ -54,8 +54,26 @@ def decode_watches(data: bytes, source: str = "watches.jsonl") -> Lines[WatchRec
     return _decode(_watches, data, source)
 
 
+def is_cut_off(line: bytes) -> bool:
+    """Whether a line is the beginning of a JSON value, without a mistake so far."""
+    line = line.rstrip(b"\0")  # a file system may leave zeros after a power cut
+    if line.rstrip(b" \r,").endswith(b"}") and line.count(b"{") == line.count(b"}") and not line.count(b'\\"'):
+        return False  # whole, though perhaps with a quote or a bracket missing
+    for ending in (b"", b"0"):  # a number may be cut after its sign or its point
+        try:
+            msgspec.json.decode(line + ending)
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            if "truncated" in str(error):
+                return True
+        else:
+            break
+    return False
+
+
 def _decode(decoder: msgspec.json.Decoder[T], data: bytes, source: str) -> Lines[T]:
     *complete, rest = data.split(b"\n")
+    if rest and not is_cut_off(rest):
+        complete, rest = [*complete, rest], b""
     items = []
     for number, line in enumerate(complete, start=1):
         try:

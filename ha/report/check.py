@@ -15,6 +15,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.check.linearizability.search import Limit
+from ha.history.formats.format import Unit
 from ha.history.result import ShownOperation
 from ha.report import text
 from ha.report.progress import live_display
@@ -51,12 +52,16 @@ class CheckedHistory(msgspec.Struct, frozen=True, kw_only=True):
     gave_up: Limit | None = None
     """The limit that ended an undecided search."""
     counterexample: Sequence[ShownOperation] = ()
-    unit: Literal["s", "line"] = "s"
+    unit: Unit = "s"
     """The unit of the times in the counterexample."""
     picture: str | None = None
     """The file with the drawing."""
     torn: bool = False
     """The last line was incomplete and was ignored."""
+    notes: Sequence[str] = ()
+    """What was ignored in the file, and how it was interpreted."""
+    assumptions: Sequence[str] = ()
+    """The assumptions on which the counterexample rests, each with the option that changes it."""
 
 
 class Checked(msgspec.Struct, frozen=True, kw_only=True):
@@ -85,6 +90,8 @@ def _details(one: CheckedHistory) -> RenderableType:
     if one.gave_up is not None:
         head.append(f"\n{_ADVICE[one.gave_up]}")
     parts: list[RenderableType] = [head, *([_counterexample(one)] if one.counterexample else [])]
+    if one.assumptions or one.notes:
+        parts.append(Text("\n".join([*one.assumptions, *one.notes]), style="yellow"))
     return Group(*(Padding(part, (0, 0, 1, 0)) for part in parts))
 
 
@@ -101,7 +108,7 @@ def _counterexample(one: CheckedHistory) -> Table:
 
 
 def _moment(at: float, unit: str) -> str:
-    return f"line {at:.0f}" if unit == "line" else f"{at:.6f} s"
+    return f"{at:.6f} s" if unit == "s" else f"{unit} {at:.0f}"
 
 
 def _table(found: Sequence[CheckedHistory]) -> RenderableType:
@@ -111,9 +118,9 @@ def _table(found: Sequence[CheckedHistory]) -> RenderableType:
     for one in found:
         shown = ""
         if one.counterexample:
-            shown = f"{len(one.counterexample)} operations" + (f": {one.picture}" if one.picture else "")
+            shown = text.plural(len(one.counterexample), "operation") + (f": {one.picture}" if one.picture else "")
         elif one.verdict == "undecided":
-            shown = f"undecided: out of {one.gave_up}"
+            shown = f"undecided: out of {one.gave_up}" if one.gave_up else "undecided"
         if one.torn:
             shown = "; ".join(filter(None, [shown, "incomplete last line ignored"]))
         sign, method = mark(_SIGNS[one.verdict]), Text(one.method.partition(" (")[0])
@@ -128,6 +135,7 @@ def _table(found: Sequence[CheckedHistory]) -> RenderableType:
     verdicts = [one.verdict for one in found]
     counts = [f"{verdicts.count(verdict):,} {verdict}" for verdict in _SIGNS if verdict in verdicts]
     advice = [_ADVICE[limit] for limit in _ADVICE if any(one.gave_up == limit for one in found)]
+    advice += [f"{one.file.removeprefix(place)}: {note}" for one in found for note in (*one.assumptions, *one.notes)]
     return Group(table, Text("\n".join([f"\n{text.count(len(found))} histories: {', '.join(counts)}", *advice])))
 
 

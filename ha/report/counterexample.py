@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import inf
 
+from msgspec.structs import replace
+
 from ha.history.result import ShownOperation
 from ha.report.markup import Markup, el
 
@@ -32,8 +34,14 @@ _STYLE = Markup(
 
 
 def picture(operations: Sequence[ShownOperation], title: str, unit: str) -> Markup:
-    """The SVG. `unit` is that of the times: ``s`` or ``line``."""
-    return _Picture(operations, unit).draw(title)
+    """The SVG. `unit` is that of the times: ``s``, ``line`` or ``entry``."""
+    shown = [replace(one, client=_printable(one.client), what=_printable(one.what)) for one in operations]
+    return _Picture(shown, unit).draw(_printable(title))
+
+
+def _printable(text: str) -> str:
+    """Spell out control characters, and those that XML forbids."""
+    return "".join(character if character.isprintable() else repr(character)[1:-1] for character in text)
 
 
 class _Picture:
@@ -147,4 +155,4 @@ def _width(operation: ShownOperation) -> float:
 
 
 def _time(at: float, unit: str) -> str:
-    return f"line {at:.0f}" if unit == "line" else f"{at:.6f}".rstrip("0").rstrip(".") + " s"
+    return f"{at:.6f}".rstrip("0").rstrip(".") + " s" if unit == "s" else f"{unit} {at:.0f}"

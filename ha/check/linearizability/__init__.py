@@ -9,7 +9,8 @@ It is if one order of all operations, compatible with real time, explains every 
 4. `real_time` bounds the place of each operation by those that were complete before it began.
 5. `revision_order` combines these, and names the keys that unknown outcomes leave undecided. Only these are searched.
 
-`values` is for histories without revisions (those of other tools). It searches key by key.
+`values` is for histories without revisions (those of other tools). It searches key by key. `model` adapts both to
+other stores, and `etcd` checks the transactions that etcd's robustness tests record.
 
 Both use one search engine, `search`, on a history that `timeline` has prepared. `counterexample` reduces a violation to
 the few operations that show it, with the delta debugging of `shrink`.

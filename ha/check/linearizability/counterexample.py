@@ -1,19 +1,22 @@
 """Counterexamples: the few operations that show that a history is not linearizable, in words.
 
 If revisions alone show the violation, the result of the check names the operations. Otherwise the history is reduced
-first (`shrink`). No order explains the last response of what remains, so that operation is marked as *guilty*.
+first (`shrink`). No order explains the last response of what remains, so that operation is marked. Shrinking
+forgets outcomes that make no difference, but each operation is shown as it was recorded.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
+from operator import attrgetter
 
 import numpy as np
 
 from ha.check.describe import show
 from ha.check.linearizability.result import Linearizability
-from ha.check.linearizability.revisions import check
+from ha.check.linearizability.revisions import check_columns
 from ha.check.linearizability.shrink import CallRelaxation, OperationRelaxation, shrink
 from ha.check.linearizability.values import Value, is_violation
 from ha.history import Operation
@@ -28,48 +31,69 @@ _MAX_OPERATIONS = 10_000
 _MAX_CHARACTERS = 60
 
 
+@dataclass(frozen=True, slots=True)
+class Counterexample:
+    operations: Sequence[Operation | Call]
+    """In the order of invocation."""
+    contradicting: Operation | Call
+    """The one whose response no order explains."""
+
+    def shown(self) -> list[ShownOperation]:
+        return [self._show(one, contradicts=one == self.contradicting) for one in self.operations]
+
+    @staticmethod
+    def _show(one: Operation | Call, *, contradicts: bool) -> ShownOperation:
+        return _show_call(one, contradicts=contradicts) if isinstance(one, Call) else show(one, guilty=contradicts)
+
+
 def of_calls(violation: Linearizability, initial: Value) -> list[ShownOperation]:
     """The counterexample of a history without revisions."""
-    calls = [call for call in violation.operations if isinstance(call, Call)]
-    core, relaxation = shrink(calls, CallRelaxation(), partial(is_violation, initial=initial, budget=_BUDGET))
-    last = max(core, key=lambda call: call.end or 0.0)
-    return [_show_call(call, guilty=call == last) for call in relaxation.with_covered_writes(core)]
+    return shrink_calls(violation, initial).shown()
 
 
 def of_operations(violation: Linearizability, columns: Columns) -> list[ShownOperation]:
     """The counterexample of a history with revisions."""
+    return shrink_operations(violation, columns).shown()
+
+
+def shrink_calls(violation: Linearizability, initial: Value) -> Counterexample:
+    calls = [call for call in violation.operations if isinstance(call, Call)]
+    core, relaxation = shrink(calls, CallRelaxation(), partial(is_violation, initial=initial, budget=_BUDGET))
+    last = max(core, key=lambda call: call.end or 0.0)
+    request = attrgetter("client", "start", "type", "value", "expected")
+    shown = relaxation.with_covered_writes(core)
+    unknown = {call.start for call in shown if call.outcome == "info"}
+    recorded = {request(call): call for call in calls if call.start in unknown}
+    return Counterexample([recorded[request(call)] if call.outcome == "info" else call for call in shown], last)
+
+
+def shrink_operations(violation: Linearizability, columns: Columns, *, absent_deletes: bool = False) -> Counterexample:
+    """`absent_deletes`: as in the check that found the violation."""
+
+    def is_wrong(operations: list[Operation]) -> bool:
+        return check_columns(Columns.of(operations), budget=_BUDGET, absent_deletes=absent_deletes).verdict is False
+
+    numbers = [number for number, key in enumerate(columns.keys) if key in violation.keys]
+    # If a search found it, try the operations on its keys first, then the whole history.
+    for rows in (np.flatnonzero(np.isin(columns.key, numbers)), np.arange(len(columns))) if numbers else ():
+        if len(rows) <= _MAX_OPERATIONS and is_wrong(operations := list(map(columns.operation, rows.tolist()))):
+            core = shrink(operations, OperationRelaxation(), is_wrong)[0]
+            last = max(core, key=lambda operation: operation.completed_s or 0.0)
+            request = attrgetter("workload", "client", "invoked_s", "type", "key", "value")
+            recorded = {request(one): one for one in operations}
+            core = [recorded[request(one)] if one.outcome == "info" else one for one in core]
+            return Counterexample(sorted(core, key=attrgetter("invoked_s")), last)
     named = [operation for operation in violation.operations if isinstance(operation, Operation)]
-    core = _shrink_search(violation.keys, columns)
-    guilty = max(core, key=lambda operation: operation.completed_s or 0.0) if core else named[0]
-    shown = sorted(core or named, key=lambda operation: operation.invoked_s)
-    return [show(operation, guilty=operation == guilty) for operation in shown]
+    return Counterexample(sorted(named, key=attrgetter("invoked_s")), named[0])
 
 
-def _shrink_search(keys: Sequence[str], columns: Columns) -> list[Operation]:
-    """Shrink a violation that a search over `keys` found. Empty if there was none, or if the history is too long.
-
-    The operations on these keys are tried first, then the whole history.
-    """
-    numbers = [number for number, key in enumerate(columns.keys) if key in keys]
-    for rows in (np.flatnonzero(np.isin(columns.key, numbers)), np.arange(len(columns))):
-        if numbers and len(rows) <= _MAX_OPERATIONS:
-            operations = [columns.operation(row) for row in rows.tolist()]
-            if _is_violation(operations):
-                return shrink(operations, OperationRelaxation(), _is_violation)[0]
-    return []
-
-
-def _is_violation(operations: list[Operation]) -> bool:
-    return check(operations, budget=_BUDGET).verdict is False
-
-
-def _show_call(call: Call, *, guilty: bool) -> ShownOperation:
+def _show_call(call: Call, *, contradicts: bool) -> ShownOperation:
     return ShownOperation(
         client=f"client {call.client}",
         what=_describe_call(call),
         start=call.start,
         end=None if call.outcome == "info" else call.end,
-        guilty=guilty,
+        guilty=contradicts,
     )
 
 

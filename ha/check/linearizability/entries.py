@@ -55,6 +55,8 @@ class Entries:
     """The revision that a read observed or a write created."""
     required: Integers
     """The revision at which a write requires its key to be; 0: absent; `NONE`: any."""
+    absent_deletes: bool = False
+    """Whether a delete without a revision may have found its key absent."""
 
     def __len__(self) -> int:
         return len(self.row)
@@ -70,7 +72,7 @@ class Entries:
         return NotLinearizableError(reason, *map(self.operation, entries))
 
 
-def extract_entries(columns: Columns) -> Entries:
+def extract_entries(columns: Columns, *, absent_deletes: bool = False) -> Entries:
     """The entries of a history. Raises ValueError if an operation ends before it begins."""
     reversed_ = np.flatnonzero(columns.end_s < columns.start_s)
     if len(reversed_):
@@ -98,4 +100,5 @@ def extract_entries(columns: Columns) -> Entries:
         value=value,
         revision=revision,
         required=np.where(is_read, NONE, required),
+        absent_deletes=absent_deletes,
     )

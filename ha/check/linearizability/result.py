@@ -23,6 +23,8 @@ class Linearizability:
     """If `operations` alone do not show the violation, all operations on these keys do."""
     limit: Limit | None = None
     """What the search exhausted when it gave up. If keys differ, the budget takes precedence."""
+    notes: Sequence[str] = ()
+    """How the check interpreted the history."""
 
 
 def gave_up(limit: Limit, visited: int, keys: Sequence[str], method: str) -> Linearizability:

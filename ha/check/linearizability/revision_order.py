@@ -41,6 +41,7 @@ class Entry:
     end_s: float
     is_read: bool
     is_delete: bool
+    requires_key: bool
     revision: int | None
     value: str | None
     required: int | None
@@ -89,6 +90,7 @@ class RevisionOrder:
                     end_s=float(entries.end_s[row]),
                     is_read=bool(entries.is_read[row]),
                     is_delete=bool(entries.is_delete[row]),
+                    requires_key=bool(entries.is_delete[row]) and not entries.absent_deletes,
                     revision=_known(entries.revision[row]),
                     value=None if entries.value[row] == NONE else operation.value,
                     required=_known(entries.required[row]),

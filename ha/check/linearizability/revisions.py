@@ -47,11 +47,14 @@ def check(operations: Sequence[Operation], *, budget: int = BUDGET) -> Lineariza
     return check_columns(Columns.of(operations), budget=budget)
 
 
-def check_columns(columns: Columns, *, budget: int = BUDGET) -> Linearizability:
-    """Check a history as columns. Raises ValueError if an operation ends before it begins."""
+def check_columns(columns: Columns, *, budget: int = BUDGET, absent_deletes: bool = False) -> Linearizability:
+    """Check a history as columns. Raises ValueError if an operation ends before it begins.
+
+    `absent_deletes`: a delete without a revision succeeds even if its key is absent.
+    """
     method = "by revision"
     try:
-        order = RevisionOrder(extract_entries(columns))
+        order = RevisionOrder(extract_entries(columns, absent_deletes=absent_deletes))
         if not order.undecided_keys:
             return Linearizability(True, [], method)
         method = "by revision and search"
@@ -151,7 +154,7 @@ def _write(entry: Entry, cell: int, open_revisions: Mapping[int, str | None], st
 
 def _meets_requirement(write: Entry, held: _Cell) -> bool:
     if write.required is None:
-        return held is not None or not write.is_delete
+        return held is not None or not write.requires_key
     return held is None if write.required == 0 else held is not None and held[0] == write.required
 
 

@@ -1,80 +1,158 @@
-"""Jepsen's log of one register, which is nil at the beginning.
+"""The histories of Jepsen, Knossos and Maelstrom, and the maps of texts in Porcupine's tests.
 
-A line is ``INFO  jepsen.util - 3 :invoke :cas [1 2]``, with tabs between process, kind, operation and value. ``:info``
-is an unknown outcome. ``:fail`` had no effect, and a failed cas found another value. Lines of other loggers and of the
-nemesis are ignored. But a log without any operation is rejected: it is not one of Jepsen's.
+They come in three notations: EDN (`edn`), JSON with the same fields (`json_objects`), and text (`jepsen_log`). Each
+is read into entries, and `pairing` builds calls from them. Entries of the nemesis are skipped.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import partial
+from itertools import pairwise
+from typing import Any
 
-from ha.history.calls import CallType
-from ha.history.formats.format import Format, History, ReadProgress, bad_line
-from ha.history.formats.pairing import SEQUENTIAL, Pairing, PairingError
+from ha.history.formats.format import Format, History, LineError, ReadProgress, as_text, ignored_fields
+from ha.history.formats.pairing import FUNCTIONS, MISSING, Entry, pair
+from ha.history.formats.texts import Symbol
 
-_ALLOWED = (
-    "INFO  jepsen.util - PROCESS :invoke|:ok|:fail|:info :read|:write|:cas VALUE, where VALUE is a number, nil, "
-    "[EXPECTED NEW] or :timed-out, with tabs in between"
+_ALLOWED = "a map with process, type (invoke, ok, fail or info), f and value, and optionally key"
+_KINDS = ("invoke", "ok", "fail", "info")
+_FIELDS = frozenset({"process", "type", "f", "value", "key", "index", "time", "error", "exception", "node"})
+_JSON = r'[\s\[]*\{\s*"'
+_EDN = r"(?:\s|;[^\n]*\n|[\[(]|#_)*(?:(?:#[\w./-]+\s*)?\{[\s,]*(?:[:;]|$)|[\])]\s*$)"
+_STRING = r'"((?:[^"\\\n]|\\.)*)"'
+_KV_LINE = (
+    rf"\{{:process (\d+), :type :(invoke|ok|fail|info), :f :(get|put|append), :key {_STRING}, "
+    rf":value (?:nil|{_STRING})\}}\r?"
 )
-_LOG = re.compile(r"[A-Z]+\s+\S+ - ")
-_LINE = re.compile(r"INFO\s+jepsen\.util - (\d+)\t:(invoke|ok|fail|info)\t:(read|write|cas)\t(.*)")
-_NEMESIS = re.compile(r"INFO\s+jepsen\.util - :nemesis\b")
-_OTHER = re.compile(r"[A-Z]+\s+(?!jepsen\.util )\S+ - ")
-_PAIR = re.compile(r"\[(-?\d+|nil) (-?\d+|nil)\]")
-_VALUE = re.compile(r"-?\d+|nil")
-_REGISTER = "register"
 
 
-def _matches(line: bytes) -> bool:
-    return _LOG.match(line.decode("utf-8", "replace")) is not None
+def is_log(data: bytes) -> bool:
+    """Whether any line is an operation as text, or an entry of one of Jepsen's loggers."""
+    return re.search(rb"\d\s+:(?:invoke|ok|fail|info)\s|[\s\]]jepsen\.[a-z]+\b", data) is not None
 
 
-def _read(data: bytes, source: str, progress: ReadProgress) -> History:
-    pairing = Pairing()
-    for number, raw in enumerate(bytes(data).split(b"\n"), start=1):
-        line = raw.decode("utf-8", "replace").rstrip()
-        if not line or _OTHER.match(line) or _NEMESIS.match(line):
-            continue
-        found = _LINE.fullmatch(line)
+def _matches(head: bytes) -> bool:
+    text = head.decode("utf-8", "replace")
+    if text.startswith(("{", "[")) and re.match(_JSON, text):
+        return '"f"' in text and '"process"' in text and '"invoked_s"' not in text
+    return _is_edn(text)
+
+
+def _is_edn(text: str) -> bool:
+    return text[:100].lstrip()[:1] in "{[(;#" and re.match(_EDN, text) is not None
+
+
+def _is_kv(head: bytes) -> bool:
+    return (
+        head.startswith(b"{:") and re.search(rb":f :(?:get|put|append),? :key ", head.partition(b"\n")[0]) is not None
+    )
+
+
+def _read(data: bytes, source: str, progress: ReadProgress, *, independent: bool | None = None) -> History:
+    text = as_text(data)
+    try:
+        entries, details = _entries(text)
+        history = pair(entries, independent=independent)
+    except LineError as error:
+        raise error.in_file(source, text) from error
+    progress(len(history))
+    return replace(history, torn=details.torn, notes=details.notes)
+
+
+def _entries(text: str) -> tuple[list[Entry], History]:
+    """The entries of a file, and an empty history with what else was found."""
+    if re.match(_JSON, text):
+        from ha.history.formats.json_objects import JsonObjects  # noqa: PLC0415  (only this notation needs it)
+
+        objects = JsonObjects(text, _ALLOWED)
+        entries, notes = _from_maps(objects)
+        return entries, History(torn=objects.torn, notes=notes)
+    if not _is_edn(text):
+        from ha.history.formats.jepsen_log import Log  # noqa: PLC0415  (as above)
+
+        log = Log(text)
+        return log.entries, History(torn=log.torn)
+    if entries := _kv_entries(text):
+        return entries, History()
+    maps, torn = _edn_maps(text)
+    entries, notes = _from_maps(maps)
+    return entries, History(torn=torn, notes=notes)
+
+
+def _kv_entries(text: str) -> list[Entry]:
+    """The entries if every line has Porcupine's exact layout, which one pattern reads faster than `edn` does."""
+    from ha.history.formats.edn import unescape  # noqa: PLC0415  (our own histories do not need it)
+
+    entries: list[Entry] = []
+    pattern = re.compile(_KV_LINE)
+    for number, line in enumerate(text.rstrip().split("\n"), start=1):
+        found = pattern.fullmatch(line)
         if found is None:
-            raise bad_line(source, number, "not a line of Jepsen", raw, _ALLOWED)
-        try:
-            _add(pairing, number, *found.groups())
-        except PairingError as error:
-            raise bad_line(source, number, str(error), raw, SEQUENTIAL) from error
-        except ValueError as error:
-            raise bad_line(source, number, "invalid value", raw, _ALLOWED) from error
-    if data.strip() and not pairing.calls:
-        number, first = next((n, line) for n, line in enumerate(data.split(b"\n"), start=1) if line.strip())
-        raise bad_line(source, number, "first line of a log without any operation", first, _ALLOWED)
-    progress(len(pairing.calls))
-    return History(calls=pairing.calls)
+            return []
+        process, kind, function, key, value = found.groups()
+        entries.append((number, process, kind, function, unescape(key), value and unescape(value)))
+    return entries
 
 
-def _add(pairing: Pairing, number: int, process: str, kind: str, function: str, value: str) -> None:
-    type_: CallType = "read" if function == "read" else "write" if function == "write" else "cas"
-    if kind in {"invoke", "ok"}:
-        expected, new = _pair(value) if type_ == "cas" else (None, _value(value))
-        if kind == "invoke":
-            pairing.invoke(number, process, _REGISTER, type_, new, expected)
-        else:
-            pairing.complete(number, process, _REGISTER, type_, "ok", new, expected)
-    else:
-        pairing.complete(number, process, _REGISTER, type_, "fail" if kind == "fail" else "info", None)
+def _edn_maps(text: str) -> tuple[list[tuple[int, dict[str, Any]]], bool]:
+    """The maps of a file with their lines, and whether the last line was cut off."""
+    from ha.history.formats import edn  # noqa: PLC0415  (as above)
+
+    maps = []
+    try:
+        for number, form in edn.forms(text, unwrap=True):
+            if not isinstance(form, dict):
+                raise LineError(number, "not a map", _ALLOWED)
+            maps.append((number, {name.removeprefix(":"): value for name, value in form.items()}))
+    except edn.UnclosedError as error:
+        last = text[text.rfind("\n") + 1 :].rstrip(" ])")
+        is_whole = last.endswith("}") and last.count("{") == last.count("}")
+        if error.number <= text.count("\n") or is_whole:
+            raise
+        return maps, True
+    return maps, re.fullmatch(r"\s*#[\w./-]*", text[text.rfind("\n") + 1 :]) is not None  # cut within a tag
 
 
-def _pair(text: str) -> tuple[str | None, str | None]:
-    found = _PAIR.fullmatch(text)
-    if found is None:
-        raise ValueError(text)
-    return _value(found[1]), _value(found[2])
+def _from_maps(maps: Iterable[tuple[int, dict[str, Any]]]) -> tuple[list[Entry], list[str]]:
+    """The entries of clients, and notes. Raises LineError."""
+    entries: list[Entry] = []
+    names: set[str] = set()
+    indexes, times = [], []
+    for number, fields in maps:
+        if fields.get("process") in (":nemesis", "nemesis"):
+            continue
+        process, kind, function = (_word(fields, name, number) for name in ("process", "type", "f"))
+        if kind not in _KINDS:
+            raise LineError(number, f"unknown type {kind}", _ALLOWED)
+        if kind == "info" and not process.isdigit() and function not in FUNCTIONS:
+            continue  # a nemesis with another name
+        names.update(fields)
+        indexes.append(fields.get("index"))
+        times.append(fields.get("time"))
+        entries.append((number, process, kind, function, fields.get("key"), fields.get("value", MISSING)))
+    notes = ignored_fields(names - _FIELDS)
+    if all(type(index) is int for index in indexes) and len(set(indexes)) == len(indexes):
+        entries = [entry for _, entry in sorted(zip(indexes, entries, strict=True))]
+    elif any(later < earlier for earlier, later in pairwise(t for t in times if isinstance(t, int | float))):
+        notes.append("The field time is not in order. The order of the entries was used.")
+    return entries, notes
 
 
-def _value(text: str) -> str | None:
-    if _VALUE.fullmatch(text) is None:
-        raise ValueError(text)
-    return None if text == "nil" else text
+def _word(fields: dict[str, Any], name: str, number: int) -> str:
+    value = fields.get(name)
+    if value is None or isinstance(value, Symbol) or not isinstance(value, str | int):
+        raise LineError(number, f"{name} is {'missing' if value is None else 'invalid'}", _ALLOWED)
+    return str(value).removeprefix(":").encode("utf-8", "backslashreplace").decode()
 
 
-FORMAT = Format("jepsen", "Jepsen's log of a register (INFO  jepsen.util - 0 :invoke :read nil)", _matches, _read)
+def _never(_head: bytes) -> bool:
+    return False
+
+
+FORMAT = Format("jepsen", "history.edn, history.txt, jepsen.log or the console of Jepsen, or its JSON", _matches, _read)
+KV = Format("kv", 'a map of texts ({:process 0, :type :invoke, :f :get, :key "a", :value nil})', _is_kv, _read)
+INDEPENDENT = Format("jepsen-independent", "jepsen, with values [KEY VALUE]", _never, partial(_read, independent=True))
+SINGLE = Format("jepsen-single", "jepsen, with one register", _never, partial(_read, independent=False))

@@ -1,66 +1,174 @@
-"""Build calls from logs that record invocations and completions separately, as Jepsen does.
+"""Build calls from Jepsen's entries, which record invocations and completions separately.
 
 A process has one operation at a time. An operation without a completion has an unknown outcome. So has one that ended
-``info``, after which its process may continue. Times are line numbers.
+``info``, after which its process may continue. ``fail`` means only that nothing happened, so such a call is left out.
+The order of the entries is time.
+
+With *independent keys* each value is ``[key value]``, and that of a cas ``[key [expected new]]``. A register may hold
+pairs too, so the whole history decides: see `_has_independent_keys`.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Final, TypeAlias, TypeGuard
 
-import msgspec
-
-from ha.history import Outcome
 from ha.history.calls import Call, CallType
+from ha.history.formats.format import History, LineError
+from ha.history.formats.texts import Texts
 
-SEQUENTIAL = "one operation at a time for each process, completed as it was invoked"
-"""What a log may contain, for error messages."""
+Entry: TypeAlias = tuple[int, str, str, str, object, object]
+"""Line, process, type, function, key (None: the entry has none) and value (`MISSING`: it has none)."""
+
+MISSING: Final = object()
+FUNCTIONS: Final[dict[str, CallType]] = {
+    "read": "read", "write": "write", "cas": "cas", "get": "read", "put": "write", "append": "append"
+}  # fmt: skip
+
+_REGISTER = "register"
+_SEQUENTIAL = "one operation at a time for each process, completed as it was invoked"
+_MODELS = "read, write and cas of a register; get, put and append of a text. Other models cannot be checked"
+_VALUES = "a number, nil or other EDN; [EXPECTED NEW] for a cas; with independent keys [KEY VALUE] in every line"
+_AS_PAIRS = "The register holds pairs. If they are [key value], use --format jepsen-independent."
+_AS_KEYS = "Each value is [key value]. If one register holds pairs, use --format jepsen-single."
+
+_Request: TypeAlias = tuple[str | None, str | None, str | None]
+"""Key, expected value and value."""
 
 
-class PairingError(ValueError):
-    """A line contradicts an earlier one of the same process."""
+def pair(entries: Sequence[Entry], *, independent: bool | None) -> History:
+    """Raises LineError. `independent`: whether values are ``[key value]``; None: detect it."""
+    assumptions: list[str] = []
+    if independent is None:
+        independent, assumptions = _has_independent_keys(entries)
+    by_line = all(earlier[0] < later[0] for earlier, later in pairwise(entries))
+    pairing = _Pairing(independent=independent, keyed=any(entry[4] is not None for entry in entries))
+    for position, entry in enumerate(entries, start=1):
+        try:
+            pairing.add(entry, entry[0] if by_line else position)
+        except LineError:
+            raise
+        except ValueError as error:
+            raise LineError(entry[0], str(error), _VALUES) from error
+    calls = pairing.finish()
+    is_text = any(entry[3] in ("get", "put", "append") for entry in entries)
+    finds_nil = is_text and any(call.value is None and call.outcome == "ok" for call in calls)
+    return History(
+        calls=calls,
+        failed=pairing.failed,
+        initial="" if is_text and not finds_nil else None,
+        unit="line" if by_line else "entry",
+        assumptions=assumptions,
+    )
 
 
-@dataclass(slots=True)
-class Pairing:
-    """The calls so far, in the order of invocation."""
+class _Pairing:
+    def __init__(self, *, independent: bool, keyed: bool) -> None:
+        self.failed = 0
+        self._independent, self._keyed = independent, keyed
+        self._keys, self._values = Texts(), Texts()
+        self._calls: list[Call | None] = []
+        self._open: dict[str, tuple[int, int, float, CallType, _Request]] = {}
+        """By process: index, line, time, type and request of its current call."""
 
-    calls: list[Call] = field(default_factory=list)
-    _open: dict[str, int] = field(default_factory=dict)
-    """By process: the index of its current call."""
+    def add(self, entry: Entry, time: float) -> None:
+        line, process, kind, function, key, value = entry
+        type_ = FUNCTIONS.get(function)
+        if type_ is None:
+            raise LineError(line, f"unsupported operation :{function}", _MODELS)
+        current = self._open.pop(process, None)
+        if kind == "invoke":
+            if current is not None:
+                raise LineError(line, f"process {process} still has the operation of line {current[1]}", _SEQUENTIAL)
+            request = self._request(function, key, value, has_value=type_ != "read")
+            self._open[process] = len(self._calls), line, time, type_, request
+            self._calls.append(None)
+            return
+        if current is None:
+            raise LineError(line, f"process {process} has no operation to complete", _SEQUENTIAL)
+        index, first, start, invoked_type, request = current
+        if invoked_type != type_:
+            raise LineError(line, f"process {process} invoked another operation in line {first}", _SEQUENTIAL)
+        if kind == "fail":
+            self.failed += 1
+        elif kind == "info":
+            self._calls[index] = _call(process, type_, request, start, None)
+        else:
+            if type_ == "read" or value is not MISSING:
+                response = self._request(function, key, value, has_value=True)
+                if request[0] not in (response[0], None) or (type_ != "read" and response != request):
+                    reason = f"process {process} invoked this with other values in line {first}"
+                    raise LineError(line, reason, _SEQUENTIAL)
+                request = response
+            self._calls[index] = _call(process, type_, request, start, time)
 
-    def invoke(
-        self, line: int, process: str, key: str, type_: CallType, value: str | None, expected: str | None
-    ) -> None:
-        """Add an invocation. Raises PairingError."""
-        at = self._open.get(process)
-        if at is not None:
-            raise PairingError(f"process {process} still has the operation of line {self.calls[at].start:.0f}")
-        self._open[process] = len(self.calls)
-        self.calls.append(
-            Call(client=process, key=key, type=type_, value=value, expected=expected, start=line, outcome="info")
-        )
+    def finish(self) -> list[Call]:
+        """All calls that may have taken place, in the order of invocation."""
+        for process, (index, _, start, type_, request) in self._open.items():
+            self._calls[index] = _call(process, type_, request, start, None)
+        return [call for call in self._calls if call is not None]
 
-    def complete(
-        self,
-        line: int,
-        process: str,
-        key: str,
-        type_: CallType,
-        outcome: Outcome,
-        value: str | None,
-        expected: str | None = None,
-    ) -> None:
-        """Add a completion. `value`: what a read found, or the value of the invocation again. Raises PairingError."""
-        at = self._open.pop(process, None)
-        if at is None:
-            raise PairingError(f"process {process} has no operation to complete")
-        call = self.calls[at]
-        if (call.type, call.key) != (type_, key):
-            raise PairingError(f"process {process} invoked another operation in line {call.start:.0f}")
-        if type_ != "read":
-            if outcome == "ok" and (value, expected) != (call.value, call.expected):
-                raise PairingError(f"process {process} invoked this with other values in line {call.start:.0f}")
-            value = call.value
-        end = None if outcome == "info" else float(line)
-        self.calls[at] = msgspec.structs.replace(call, outcome=outcome, end=end, value=value)
+    def _request(self, function: str, key: object, value: object, *, has_value: bool) -> _Request:
+        """Raises ValueError. The invocation of a read has no value, and may leave the key to its completion."""
+        if self._keyed and key is None:
+            raise ValueError("key missing, although other operations have one")
+        if self._independent:
+            if _is_pair(value):
+                key, value = value
+            elif has_value or value not in (None, MISSING):
+                raise ValueError("invalid value: other operations have [KEY VALUE]")
+        name = self._keys(key)
+        if not has_value:
+            return name, None, None
+        if value is MISSING or (value is None and function in ("put", "append")):
+            raise ValueError("value missing")
+        if function == "append" and type(value) is not str:
+            raise ValueError("invalid value: only a text can be appended")
+        if function != "cas":
+            return name, None, self._values(value)
+        if not _is_pair(value):
+            raise ValueError("invalid value of a cas")
+        return name, self._values(value[0]), self._values(value[1])
+
+
+def _call(process: str, type_: CallType, request: _Request, start: float, end: float | None) -> Call:
+    key, expected, value = request
+    return Call(
+        client=process,
+        key=_REGISTER if key is None else key,
+        type=type_,
+        value=value,
+        expected=expected,
+        start=start,
+        end=end,
+        outcome="info" if end is None else "ok",
+    )
+
+
+def _has_independent_keys(entries: Sequence[Entry]) -> tuple[bool, list[str]]:
+    """Whether values are ``[key value]``, and the assumption if the history leaves that open.
+
+    Jepsen invokes a read with ``[key nil]`` if keys are independent, and with nil if they are not. Without such a read,
+    a cas decides: ``[0 [1 2]]`` among writes of pairs has a key, ``[1 2]`` and ``[[0 1] [1 2]]`` have none.
+    """
+    if any(entry[4] is not None for entry in entries):
+        return False, []
+    invoked: dict[CallType | None, list[object]] = {"read": [], "write": [], "cas": []}
+    for _, _, kind, function, _, value in entries:
+        if kind == "invoke":
+            invoked.setdefault(FUNCTIONS.get(function), []).append(value)
+    reads, writes, swaps = invoked["read"], invoked["write"], invoked["cas"]
+    if any(_is_pair(value) and value[1] is None for value in reads):
+        return True, []
+    if not all(map(_is_pair, writes)):
+        return False, []
+    if any(_is_pair(value) and _is_pair(value[1]) and not isinstance(value[0], list | None) for value in swaps):
+        return True, []
+    if swaps or not (writes or any(map(_is_pair, reads))):
+        return False, []
+    return (True, [_AS_KEYS]) if all(map(_is_pair, reads)) else (False, [_AS_PAIRS])
+
+
+def _is_pair(value: object) -> TypeGuard[list[object]]:
+    return type(value) is list and len(value) == 2

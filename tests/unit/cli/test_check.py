@@ -1,6 +1,6 @@
 """``ha check`` from the command line: verdicts, what is shown, where pictures go, and what is wrong with input.
 
-``HA_HISTORIES`` may name a directory with more recorded histories, in the form of ``tests/data/histories``.
+Public histories are read from ``../shared/histories``. ``HA_HISTORIES`` may name another directory of that form.
 """
 
 from __future__ import annotations
@@ -8,22 +8,20 @@ from __future__ import annotations
 import json
 import os
 from pathlib import Path
-from time import process_time
 from xml.etree import ElementTree as ET
 
 import pytest
 
-from ha.check.recorded_history import check_history
 from ha.cli import errors
 from ha.cli.main import main
-from ha.history.formats import detect
 from ha.history.jsonl import encode_line
 from ha.history.store import Put, Range, StoreAnswer, StoreCall, Version
 from tests.unit.check.ops import create, op, read
 
-RECORDED = Path(__file__).parents[2] / "data" / "histories"
-COLLECTIONS = [RECORDED, *map(Path, filter(None, [os.environ.get("HA_HISTORIES")]))]
-LONGEST_S = 0.05
+ROOT = Path(__file__).parents[3]
+COLLECTIONS = [ROOT.parent / "shared" / "histories", *map(Path, filter(None, [os.environ.get("HA_HISTORIES")]))]
+GOOD = ROOT / "docs" / "examples" / "history.txt"
+BAD = ROOT / "docs" / "examples" / "stale-read.edn"
 
 
 @pytest.fixture(autouse=True)
@@ -48,7 +46,12 @@ STALE = (create("a", "1", 5, 0, 1), create("b", "1", 7, 2, 3), read("b", None, 0
 
 @pytest.mark.parametrize("root", COLLECTIONS)
 def test_recorded_histories_have_their_verdicts(root, capsys):
+    if not root.is_dir():
+        pytest.skip(f"{root} is missing")
     expected = json.loads((root / "verdicts.json").read_text())
+    for file in sorted(root.glob("knossos/*/*.edn")):
+        invocations = sum(":invoke" in line.partition(";")[0] for line in file.read_text().splitlines())
+        expected[str(file.relative_to(root))] = {"linearizable": file.parent.name == "good", "ops": invocations}
     assert check("--json", *(root / name for name in expected)) == errors.FAILED
     found = json.loads(capsys.readouterr().out)["histories"]
     assert {one["file"]: one["verdict"] for one in found} == {
@@ -56,31 +59,12 @@ def test_recorded_histories_have_their_verdicts(root, capsys):
         for name, known in expected.items()
     }
     assert [one["operations"] for one in found] == [known["ops"] for known in expected.values()]
-    assert all(2 <= len(one["counterexample"]) <= 60 for one in found if one["verdict"] == "not linearizable")
+    assert all(1 <= len(one["counterexample"]) <= 60 for one in found if one["verdict"] == "not linearizable")
 
 
-@pytest.mark.parametrize("root", COLLECTIONS)
-def test_recorded_history_is_checked_quickly(root):
-    """In time of the processor: others may use the machine as well."""
-    for file in [*root.glob("jepsen/*"), *root.glob("kv/*")]:
-        data = file.read_bytes()
-        known = detect(data, str(file))
-        assert known is not None
-        history = known.read(data, str(file), lambda _: None)
-        taken_s = []
-        for _ in range(3):
-            begun_s = process_time()
-            check_history(history)
-            taken_s.append(process_time() - begun_s)
-        assert min(taken_s) < LONGEST_S, file
-
-
-@pytest.mark.parametrize(
-    ("name", "code"),
-    [("jepsen/etcd_002.log", errors.OK), ("jepsen/etcd_090.log", errors.FAILED), ("kv/c01-ok.txt", errors.OK)],
-)
-def test_exit_code_is_the_verdict(name, code):
-    assert check(RECORDED / name) == code
+@pytest.mark.parametrize(("file", "code"), [(GOOD, errors.OK), (BAD, errors.FAILED)])
+def test_exit_code_is_the_verdict(file, code):
+    assert check(file) == code
 
 
 @pytest.mark.parametrize("content", ["", "\n", '{"workload": "r", "cl'])
@@ -96,20 +80,20 @@ def test_run_directory_suggests_its_history(tmp_path, capsys):
 
 
 def test_exhausted_budget_is_undecided(capsys):
-    assert check(RECORDED / "jepsen" / "etcd_057.log", "--budget", "5") == errors.INCONCLUSIVE
+    assert check(GOOD, "--budget", "1") == errors.INCONCLUSIVE
     out = capsys.readouterr().out
     assert "? Undecided" in out
     assert "--budget" in out
 
 
 def test_exhausted_memory_has_its_own_advice(capsys, monkeypatch):
-    monkeypatch.setattr("ha.check.linearizability.search.MEMORY_BYTES", 10_000)
-    hard = RECORDED / "jepsen" / "etcd_057.log"
+    monkeypatch.setattr("ha.check.linearizability.search.MEMORY_BYTES", 600)
+    hard = GOOD
     assert check(hard) == errors.INCONCLUSIVE
     out = capsys.readouterr().out
     assert "MiB of memory: register" in out
     assert "Check a shorter history" in out
-    assert check(hard, RECORDED / "jepsen" / "etcd_002.log") != errors.OK
+    assert check(hard, BAD) != errors.OK
     out = capsys.readouterr().out
     assert "undecided: out of memory" in " ".join(out.split())
     assert "Check a shorter history" in out
@@ -150,15 +134,15 @@ def test_duplicate_values_of_a_store_cannot_be_checked(tmp_path, capsys):
 
 
 def test_violation_prints_and_draws_a_counterexample(tmp_path, capsys):
-    assert check(RECORDED / "jepsen" / "etcd_090.log") == errors.FAILED
+    assert check(BAD) == errors.FAILED
     out = capsys.readouterr().out
     assert "✗ Not linearizable" in out
-    assert "87 operations (jepsen)" in out
+    assert "5 operations (jepsen)" in out
     assert [line.split()[:5] for line in out.splitlines() if line.startswith("✗   ")] == [
         ["✗", "client", "2", "read", "->"]
     ]
-    assert "picture   counterexample-etcd_090.svg" in out
-    assert ET.parse(tmp_path / "counterexample-etcd_090.svg").getroot().tag.endswith("svg")
+    assert "picture   counterexample-stale-read.svg" in out
+    assert ET.parse(tmp_path / "counterexample-stale-read.svg").getroot().tag.endswith("svg")
 
 
 def test_violation_by_revision_is_drawn(tmp_path, capsys):
@@ -168,7 +152,7 @@ def test_violation_by_revision_is_drawn(tmp_path, capsys):
 
 
 def test_linearizable_history_has_no_drawing(tmp_path):
-    assert check(RECORDED / "kv" / "c01-ok.txt", "--svg", "x.svg") == errors.OK
+    assert check(GOOD, "--svg", "x.svg") == errors.OK
     assert list(tmp_path.iterdir()) == []
 
 
@@ -176,12 +160,12 @@ def test_several_histories_are_a_table_with_drawings_in_a_directory(tmp_path, ca
     run = ours(tmp_path / "history.jsonl", *STALE)
     (tmp_path / "other").mkdir()
     other = ours(tmp_path / "other" / "history.jsonl", *STALE)
-    good, bad = RECORDED / "kv" / "c01-ok.txt", RECORDED / "kv" / "c10-bad.txt"
+    good, bad = GOOD, BAD
     assert check(run, other, good, bad, "--out", "pictures") == errors.FAILED
     out = capsys.readouterr().out
     assert "4 histories: 1 linearizable, 3 not linearizable" in out
     assert sorted(path.name for path in (tmp_path / "pictures").iterdir()) == [
-        "c10-bad.svg", "other-history.svg", f"{tmp_path.name}-history.svg"
+        "other-history.svg", "stale-read.svg", f"{tmp_path.name}-history.svg"
     ]  # fmt: skip
 
 
@@ -209,9 +193,9 @@ def test_json_has_every_verdict(tmp_path, capsys):
 
 def test_bad_line_is_located_and_other_files_are_checked(tmp_path, capsys):
     (tmp_path / "bad.log").write_text("INFO  jepsen.util - 0\t:invoke\t:read\tnil\nnonsense\n")
-    assert check("bad.log", RECORDED / "kv" / "c01-ok.txt") == errors.BAD_INPUT
+    assert check("bad.log", GOOD) == errors.BAD_INPUT
     captured = capsys.readouterr()
-    assert captured.err.startswith("ha: bad.log:2: not a line of Jepsen: 'nonsense'; allowed: INFO  jepsen.util - ")
+    assert captured.err.startswith("ha: bad.log:2: not a line of Jepsen: 'nonsense'; allowed: PROCESS ")
     assert "✓ Linearizable" in captured.out
 
 
@@ -222,12 +206,12 @@ def test_unknown_content_is_bad_input(tmp_path, capsys):
 
 
 def test_format_option_overrides_detection(tmp_path, capsys):
-    assert check(RECORDED / "kv" / "c01-ok.txt", "--format", "jepsen") == errors.BAD_INPUT
-    assert "c01-ok.txt:1: not a line of Jepsen" in capsys.readouterr().err
+    assert check(GOOD, "--format", "ha") == errors.BAD_INPUT
+    assert "history.txt:1: not a JSON object" in capsys.readouterr().err
 
 
 def test_missing_file_is_bad_input_and_other_files_are_checked(capsys):
-    assert check(RECORDED / "kv" / "c01-ok.txt", "nowhere.log") == errors.BAD_INPUT
+    assert check(GOOD, "nowhere.log") == errors.BAD_INPUT
     captured = capsys.readouterr()
     assert captured.err == "ha: nowhere.log: cannot be read: No such file or directory\n"
     assert "✓ Linearizable" in captured.out

@@ -53,7 +53,7 @@ def test_empty_file_has_no_format():
 def test_unknown_format_is_rejected_with_all_known_ones():
     with pytest.raises(HistoryFormatError, match="a/file:2: unknown format: 'hello'") as refusal:
         detect(b"\nhello\n", "a/file")
-    for name in FORMATS:
+    for name in ("ha", "jepsen", "kv", "etcd"):
         assert f"{name}: " in str(refusal.value)
 
 
@@ -76,11 +76,9 @@ def test_jepsen_outcomes():
         f"{INFO}0\t:ok\t:read\tnil\n"
         f"{INFO}1\t:invoke\t:write\t6\n"
     )
-    assert read_history.initial is None
+    assert (read_history.initial, read_history.failed, len(read_history)) == (None, 2, 6)
     assert [(c.client, c.type, c.expected, c.value, c.outcome, c.start, c.end) for c in read_history.calls] == [
         ("0", "write", None, "3", "ok", 1, 4),
-        ("1", "cas", "3", "4", "fail", 2, 5),
-        ("2", "read", None, None, "fail", 3, 6),
         ("0", "write", None, "5", "info", 7, None),
         ("0", "read", None, None, "ok", 9, 10),
         ("1", "write", None, "6", "info", 11, None),
@@ -93,7 +91,7 @@ def test_jepsen_lines_of_other_loggers_are_ignored():
 
 def test_log_without_any_operation_is_rejected():
     """A log of another tool would otherwise pass as an empty history."""
-    text = "\nINFO  jepsen.core - Running test\nINFO  jepsen.worker - 0\t:invoke\t:read\tnil\n"
+    text = "\nINFO  jepsen.core - Running test\nINFO  jepsen.core - Run complete\n"
     assert_rejected(text, line=2, reason="first line of a log without any operation")
 
 
@@ -102,8 +100,8 @@ def test_log_without_any_operation_is_rejected():
     [
         (f"{INFO}0\t:invoke\t:write\tx", "invalid value"),
         (f"{INFO}0\t:invoke\t:cas\t4", "invalid value"),
-        (f"{INFO}0\t:invoke\t:delete\t4", "not a line of Jepsen"),
-        (f"{INFO}0 :invoke :read nil", "not a line of Jepsen"),
+        (f"{INFO}0\t:invoke\t:delete\t4", "unsupported operation :delete"),
+        (f"{INFO}0 invoke :read nil", "invalid operation"),
         (f"{INFO}7\t:ok\t:read\t1", "process 7 has no operation to complete"),
         ("what is this", "not a line of Jepsen"),
     ],
@@ -151,9 +149,9 @@ def test_kv_operations_and_escapes():
     ("line", "reason"),
     [
         ('{:process 1, :type :invoke, :f :put, :key "a", :value nil}', "value missing"),
-        ('{:process 1, :type :invoke, :f :delete, :key "a", :value nil}', "not a line of this format"),
+        ('{:process 1, :type :invoke, :f :delete, :key "a", :value nil}', "unsupported operation"),
         ('{:process 1, :type :ok, :f :get, :key "a", :value "x"}', "has no operation to complete"),
-        ('{:process 1, :type :invoke, :f :get, :key "a"}', "not a line of this format"),
+        ('{:process 1, :type :invoke, :f :get, :kye "a"}', "key missing"),
     ],
 )
 def test_invalid_kv_line_is_rejected(line, reason):
@@ -250,16 +248,15 @@ def test_impossible_operation_on_the_store_is_rejected(completed_s, reason):
         (b'"revision":5', b'"revision":-5', "Expected `int` >= 0"),
         (b'"revision":5', b'"revision":"5"', r"Expected `int \| null`, got `str`"),
         (b'"invoked_s":2,', b"", "missing required field `invoked_s`"),
-        (b'"invoked_s":2', b'"invoked_s":2,"valeu":"x"', "unknown field `valeu`"),
+        (b'"value"', b'"valeu"', "unknown field `valeu`"),
         (b'"revision":5', b'"revision":0', "read with a value but revision 0"),
         (b'"revision":5', b'"revision":9223372036854775807', "Expected `int` <= 9223372036854775806"),
         (b'"read"', b'"cas"', 'cas without "expected"'),
         (b'"completed_s":3', b'"completed_s":1', "completed_s before invoked_s"),
         (b'"completed_s":3', b'"completed_s":null', "no completed_s although"),
         (b'"type":"read"', b'"type":"txn"', "operation on the store without"),
-        (b"{", b"", "Expected `object`, got `str`"),
-        (b"}", b"", "Input data was truncated"),
-        (b'{"workload"', b'\n{"workload"', "empty line"),
+        (b"{", b"", "not a JSON object"),
+        (b"}", b"", "invalid JSON"),
     ],
 )
 def test_invalid_line_of_our_format_is_rejected(old, new, reason):
@@ -276,7 +273,7 @@ def test_successful_read_without_a_result_is_rejected(others):
 def test_client_has_one_operation_at_a_time():
     first = write("a", "1", 5, 0, 3)
     assert_rejected(
-        ours(first, read("a", "1", 5, 2, 4)), line=2, reason="client 0 of register still has the operation of line 1"
+        ours(first, read("a", "1", 5, 2, 4)), line=2, reason="client register 0 still has the operation of line 1"
     )
     assert len(history(ours(first, read("a", "1", 5, 2, 4, client=1)))) == 2
     assert len(history(ours(first, read("a", "1", 5, 3, 4)))) == 2

@@ -38,10 +38,17 @@ def test_watch_records_survive_encoding():
 
 def test_torn_last_line_is_dropped_and_reported():
     whole = encode_line(OPERATION)
-    for cut in range(1, len(whole)):
+    for cut in range(1, len(whole) - 1):
         lines = decode_operations(whole + whole[:cut])
         assert lines.items == [OPERATION]
         assert lines.torn
+
+
+def test_whole_last_line_needs_no_newline_and_no_mistake():
+    whole = encode_line(OPERATION)
+    assert decode_operations(whole[:-1]).items == [OPERATION]
+    with pytest.raises(HistoryFormatError):
+        decode_operations(whole[:-2] + b",}")
 
 
 def test_invalid_line_is_reported_with_its_number():

@@ -51,11 +51,11 @@ def test_overwritten_write_of_the_value_read_is_shown():
     assert "write '1' -> ok" in words(core(*calls, call("read", 40, 41, "1")))
 
 
-def test_operations_that_end_after_the_violation_have_an_unknown_outcome():
+def test_operations_that_end_after_the_violation_are_shown_as_recorded():
     acts = core(call("append", 0, 1, "a"), call("append", 2, 90, "b"), call("read", 3, 4, "c"), *noise(100), initial="")
     assert [(act.what, act.end) for act in acts] == [
         ("append 'a' -> ok", 1),
-        ("append 'b' -> unknown", None),
+        ("append 'b' -> ok", 90),
         ("read -> 'c'", 4),
     ]
 

@@ -1,0 +1,313 @@
+"""Check the operations of etcd's robustness tests against a model of the whole store.
+
+Transactions and ranges span keys, so keys cannot be checked one by one. But every response has the store's revision,
+which leaves `search` little to choose. A state is the revision, all keys, and the leases that were revoked. A read of
+an old revision is compared with the state when the search reaches that revision.
+
+A file may hold only some clients. Then a revision without a recorded writer proves nothing. `_contradiction` finds
+what is wrong whatever the other clients did. A failed search is a violation only if no writer can be missing.
+
+Grants, compactions and defragmentations change no key and are not checked. Leases do not expire: the tests grant them
+for hours.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from itertools import accumulate
+from math import inf
+from operator import attrgetter
+from typing import NamedTuple, TypeAlias
+
+from ha.check.linearizability.result import Linearizability, gave_up
+from ha.check.linearizability.search import search
+from ha.check.linearizability.timeline import Step
+from ha.history.formats.etcd import Action, Range, Record, Result
+from ha.history.result import ShownOperation
+
+_MAX_KEYS = 3
+
+
+class _Version(NamedTuple):
+    value: str
+    revision: int
+    version: int
+    lease: int
+
+
+_State: TypeAlias = tuple[int, frozenset[tuple[str, _Version]], frozenset[int]]
+"""Revision, keys and revoked leases."""
+_Violation: TypeAlias = tuple[str, list[Record]]
+"""The reason, and the operations that show it. The response of the first one is wrong."""
+
+
+def check(records: Sequence[Record], *, is_report: bool, budget: int) -> tuple[Linearizability, list[ShownOperation]]:
+    """The result and its counterexample. `is_report`: the records are those of all clients in a test's directory."""
+    store = _Store([one for one in records if one.request.type in ("range", "txn", "leaseRevoke")], is_report=is_report)
+    method, violation, notes = "by etcd's model", _contradiction(store), []
+    if violation is None:
+        result = search(store.steps(), (1, frozenset(), frozenset()), budget=budget)
+        method += f" ({result.visited:,} configurations)"
+        if result.limit is not None:
+            return gave_up(result.limit, result.visited, ["the store"], method), []
+        if result.stuck_at is None:
+            notes = ["Clients that are not in this history wrote some revisions."] if store.skips else []
+            return Linearizability(True, [], method, notes=notes), []
+        if store.unclaimed and (not is_report or store.lacks_writers()):
+            reason = f"no acknowledged write explains {store.unclaimed:,} of the revisions, so clients may be missing"
+            advice = "Check the directory that has the client-N/operations.json of every client."
+            return Linearizability(None, [reason], method, notes=[advice]), []
+        stuck = store.records[result.stuck_at]
+        revision = stuck.response.revision
+        related = [*store.old_reads.get(revision, []), store.writers.get(revision, stuck)]
+        violation = "no order explains every response: every order gets stuck at this operation", [stuck, *related]
+        notes = ["This assumes that the directory has every client of the test."] if store.unclaimed else []
+    reason, shown = violation
+    operations = [_show(one, is_wrong=one == shown[0]) for one in sorted(set(shown), key=attrgetter("call_ns"))]
+    return Linearizability(False, [reason], method, notes=notes), operations
+
+
+class _Store:
+    """The steps of a history, and what its acknowledged writes show about revisions."""
+
+    def __init__(self, records: Sequence[Record], *, is_report: bool) -> None:
+        self.records = [one for one in records if one.is_acknowledged or _may_write(one)]
+        self.acknowledged = [one for one in records if one.is_acknowledged]
+        self.writers = {one.response.revision: one for one in self.acknowledged if _changes(one)}
+        self.claimed = sorted(self.writers)
+        self.old_reads: dict[int, list[Record]] = defaultdict(list)
+        for one in self.acknowledged:
+            if one.request.range.revision > 0:
+                self.old_reads[one.request.range.revision].append(one)
+        self._last = max((one.response.revision for one in self.acknowledged), default=1)
+        self.unclaimed = self._last - 1 - sum(revision > 1 for revision in self.claimed)
+        """The number of revisions that no acknowledged transaction created."""
+        self._possible_writers = sum(not one.is_acknowledged or _is_revoke(one) for one in self.records)
+        self.skips = not is_report and self.unclaimed > self._possible_writers
+        """Whether the search may skip unclaimed revisions, as writes of other clients to other keys."""
+
+    def steps(self) -> list[Step[_State]]:
+        """One step for each of `records`."""
+        steps: list[Step[_State]] = []
+        for one in self.records:
+            if not one.is_acknowledged:
+                steps.append(Step(one.call_ns, inf, partial(self._apply_unknown, one)))
+            elif _changes(one) or _is_revoke(one):
+                steps.append(Step(one.call_ns, one.return_ns, partial(self._apply, one)))
+            else:
+                skip = partial(self._apply, one) if self.skips else None
+                steps.append(Step(one.call_ns, one.return_ns, skip, partial(self._can_read, one)))
+        return steps
+
+    def lacks_writers(self) -> bool:
+        """Whether the records have too few writes for the unclaimed revisions, or none of a value seen there."""
+        txns = [one.request.txn for one in self.records]
+        puts = [action.put for txn in txns for action in (*txn.operations_on_success, *txn.operations_on_failure)]
+        written = {(put.key, put.value.text) for put in puts}
+        seen = [kv for one in self.acknowledged for result in one.results for kv in result.kvs]
+        return self.unclaimed > self._possible_writers or any(
+            kv.mod_revision not in self.writers and (kv.key, kv.value.text) not in written for kv in seen
+        )
+
+    def _can_read(self, record: Record, state: _State) -> bool:
+        return state[0] == record.response.revision and any(self._apply(record, state))
+
+    def _apply(self, record: Record, state: _State) -> Iterator[_State]:
+        target = record.response.revision
+        for before in {target - 1, target}:
+            if before == state[0] or (self.skips and self._can_skip(state[0], before)):
+                after, actions, results = _execute(record, (before, *state[1:]))
+                matches = actions == record.actions and all(map(_matches, actions, results, record.results))
+                has_lease = not any(action.put.lease in state[2] for action in actions)
+                if after[0] == target and matches and has_lease and self._explains_old_reads(state, after):
+                    yield after
+
+    def _apply_unknown(self, record: Record, state: _State) -> Iterable[_State]:
+        if state[0] + 1 in self.writers or state[0] >= self._last:
+            return ()
+        after, _, _ = _execute(record, state)
+        return (after,) if after[0] > state[0] and self._explains_old_reads(state, after) else ()
+
+    def _can_skip(self, low: int, high: int) -> bool:
+        return low < high and bisect_right(self.claimed, low) == bisect_right(self.claimed, high)
+
+    def _explains_old_reads(self, before: _State, after: _State) -> bool:
+        """Whether the reads of the revisions that a step reaches found the keys as they were then."""
+        reached = [one for one in self.old_reads if before[0] < one <= after[0]] if self.skips else [after[0]]
+        for revision in reached:
+            keys = dict((after if revision == after[0] else before)[1])
+            for read in self.old_reads.get(revision, ()):
+                if not _is_range_result(read.request.range, _range(read.request.range, keys), read.response.range):
+                    return False
+        return True
+
+
+_Found: TypeAlias = list[tuple[str, _Version]]
+"""The keys that a range found or a delete removed."""
+
+
+def _execute(record: Record, state: _State) -> tuple[_State, Sequence[Action], list[_Found]]:
+    """The state after a request, the operations that it executes, and what each finds."""
+    revision, keys, revoked = state[0], dict(state[1]), state[2]
+    request = record.request
+    if request.type == "leaseRevoke":
+        lease = request.lease_revoke.id
+        kept = frozenset(item for item in state[1] if not lease or item[1].lease != lease)
+        return (revision + (len(kept) < len(keys)), kept, revoked | {lease} - {0}), (), []
+    if request.type == "range":
+        return state, record.actions, [_range(request.range, keys)]
+    absent = _Version("", 0, 0, 0)
+    holds = all(
+        keys.get(one.key, absent).version == one.expected_version
+        if one.expected_version
+        else keys.get(one.key, absent).revision == one.expected_revision
+        for one in request.txn.conditions
+    )
+    actions = request.txn.operations_on_success if holds else request.txn.operations_on_failure
+    results: list[_Found] = []
+    changed = False
+    for action in actions:
+        found: _Found = []
+        if action.type == "put-operation":
+            put, changed = action.put, True
+            keys[put.key] = _Version(put.value.text, revision + 1, keys.get(put.key, absent).version + 1, put.lease)
+        elif action.type == "range-operation":
+            found = _range(action.range, keys)
+        elif action.delete.key in keys:
+            found, changed = [(action.delete.key, keys.pop(action.delete.key))], True
+        results.append(found)
+    if record.is_acknowledged and holds == record.response.txn.failure:
+        return (0, state[1], revoked), actions, results  # no response has revision 0
+    return ((revision + 1, frozenset(keys.items()), revoked) if changed else state), actions, results
+
+
+def _range(request: Range, keys: Mapping[str, _Version]) -> _Found:
+    return sorted(item for item in keys.items() if request.contains(item[0]))
+
+
+def _matches(action: Action, found: _Found, result: Result) -> bool:
+    if action.type == "range-operation":
+        return action.range.revision > 0 or _is_range_result(action.range, found, result)
+    return len(found) == result.deleted
+
+
+def _is_range_result(request: Range, found: _Found, result: Result) -> bool:
+    returned = found[: request.limit or None]
+    return (
+        (result.count or len(result.kvs)) == len(found)
+        and len(returned) == len(result.kvs)
+        and all(
+            (kv.key, kv.mod_revision) == (key, held.revision)
+            and kv.version in (0, held.version)
+            and (request.keys_only or kv.value.text == held.value)
+            for kv, (key, held) in zip(result.kvs, returned, strict=True)
+        )
+    )
+
+
+def _is_revoke(record: Record) -> bool:
+    return record.request.type == "leaseRevoke"
+
+
+def _may_write(record: Record) -> bool:
+    actions = (*record.request.txn.operations_on_success, *record.request.txn.operations_on_failure)
+    return _is_revoke(record) or any(action.type != "range-operation" for action in actions)
+
+
+def _changes(record: Record) -> dict[str, str | None]:
+    """The values that an acknowledged transaction wrote, by key. None: it deleted the key."""
+    changes: dict[str, str | None] = {}
+    for action, result in zip(record.actions, record.results, strict=True):
+        if action.type == "put-operation":
+            changes[action.put.key] = action.put.value.text
+        elif result.deleted:
+            changes[action.delete.key] = None
+    return changes
+
+
+def _contradiction(store: _Store) -> _Violation | None:
+    """A violation that acknowledged operations show by themselves."""
+    by_return = sorted(store.acknowledged, key=attrgetter("return_ns"))
+    returns = [one.return_ns for one in by_return]
+    highest = list(accumulate(by_return, partial(max, key=attrgetter("response.revision"))))
+    writes: dict[str, list[int]] = defaultdict(list)
+    for revision in store.claimed:
+        for key in _changes(store.writers[revision]):
+            writes[key].append(revision)
+    for one in by_return:
+        revision, is_write = one.response.revision, bool(_changes(one))
+        if is_write and store.writers[revision] is not one:
+            return f"two acknowledged writes have revision {revision}", [store.writers[revision], one]
+        count = bisect_left(returns, one.call_ns)
+        if count and (reached := highest[count - 1].response.revision) > revision - is_write:
+            reason = f"time travel: a response has revision {revision} after {reached} was complete"
+            return reason, [one, highest[count - 1]]
+        if one.request.range.revision > revision:
+            return "a read of a future revision succeeded", [one]
+        if not is_write and (violation := _wrong_read(one, writes, store)):
+            return violation
+    return None
+
+
+def _wrong_read(read: Record, writes: Mapping[str, list[int]], store: _Store) -> _Violation | None:
+    """Compare what an operation found with the last acknowledged write of each key. `writes`: their revisions."""
+    for action, result in zip(read.actions, read.results, strict=True):
+        if action.type != "range-operation":
+            continue
+        request, found = action.range, {kv.key: kv for kv in result.kvs}
+        at = request.revision if request.revision > 0 else read.response.revision
+        if any(kv.mod_revision > at for kv in result.kvs):
+            return f"a read at revision {at} found a later version", [read]
+        for key in found.keys() if request.end else [request.start]:
+            count = bisect_right(writes.get(key, []), at)
+            if not count:
+                continue
+            last, kv = writes[key][count - 1], found.get(key)
+            write = store.writers[last]
+            value = _changes(write)[key]
+            if kv is None:
+                is_complete = bisect_right(store.claimed, at) - bisect_right(store.claimed, last) == at - last
+                if value is not None and is_complete:
+                    return f"lost: {key} was written at revision {last}, yet was absent at {at}", [read, write]
+            elif kv.mod_revision < last:
+                return f"stale read: {key} was overwritten at revision {last}", [read, write]
+            elif kv.mod_revision == last and kv.value.text != value and not request.keys_only:
+                return f"the value seen at revision {last} is not the one written there", [read, write]
+    return None
+
+
+def _show(record: Record, *, is_wrong: bool) -> ShownOperation:
+    parts = [f"revoke lease {record.request.lease_revoke.id:x}"] if _is_revoke(record) else []
+    conditions = [
+        f"version of {one.key} = {one.expected_version}"
+        if one.expected_version
+        else f"revision of {one.key} = {one.expected_revision}"
+        for one in record.request.txn.conditions
+    ]
+    if conditions:
+        parts.append(f"if {' and '.join(conditions)}: {'false' if record.response.txn.failure else 'true'}")
+    parts += map(_describe, record.actions, record.results)
+    return ShownOperation(
+        client=f"client {record.client}",
+        what=f"{'; '.join(parts)} -> revision {record.response.revision}",
+        start=record.call_ns / 1e9,
+        end=record.return_ns / 1e9,
+        guilty=is_wrong,
+    )
+
+
+def _describe(action: Action, result: Result) -> str:
+    if action.type == "put-operation":
+        return f"put {action.put.key} = {action.put.value.text!r}"
+    if action.type == "delete-operation":
+        return f"delete {action.delete.key}: {result.deleted} deleted"
+    request = action.range
+    keys = f"[{request.start}, {request.end})" if request.end else request.start
+    found = [f"{kv.key} = {kv.value.text!r} of revision {kv.mod_revision}" for kv in result.kvs[:_MAX_KEYS]]
+    found += [f"{len(result.kvs) - _MAX_KEYS} more"] if len(result.kvs) > _MAX_KEYS else []
+    return (
+        f"read {keys}{f' at revision {request.revision}' if request.revision else ''}: {', '.join(found) or 'absent'}"
+    )

@@ -1,0 +1,160 @@
+"""Reports of etcd's robustness tests, recorded from a sequential store that is written here."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from ha.cli.errors import BAD_INPUT, FAILED, INCONCLUSIVE, OK
+from ha.cli.main import main
+
+
+class Store:
+    def __init__(self) -> None:
+        self.states: list[dict] = [{}, {}]
+        """By revision: value, revision and lease of each key."""
+
+    def range(self, request: dict, keys: dict) -> dict:
+        found = [key for key in sorted(keys) if request["Start"] <= key < (request["End"] or request["Start"] + "\0")]
+        kvs = [{"Key": key, "Value": {"Value": keys[key][0]}, "ModRevision": keys[key][1]} for key in found]
+        return {"KVs": kvs[: request["Limit"] or None], "Count": len(found)}
+
+    def execute(self, request: dict) -> dict:
+        keys, output = dict(self.states[-1]), {}
+        if request["Type"] == "range":
+            output["Range"] = self.range(request["Range"], self.states[request["Range"]["Revision"] or -1])
+        elif request["Type"] == "leaseRevoke":
+            keys = {key: held for key, held in keys.items() if held[2] != request["LeaseRevoke"]["LeaseID"]}
+        else:
+            txn, results = request["Txn"], []
+            failure = any(keys.get(c["Key"], (0, 0))[1] != c["ExpectedRevision"] for c in txn["Conditions"] or ())
+            for action in [] if failure else txn["OperationsOnSuccess"]:
+                if put := action.get("Put"):
+                    keys[put["Key"]] = put["Value"]["Value"], len(self.states), put["LeaseID"]
+                results.append({"Deleted": int(not put and bool(keys.pop(action["Delete"]["Key"], None)))})
+            output["Txn"] = {"Failure": failure, "Results": results}
+        if keys != self.states[-1]:
+            self.states.append(keys)
+        return {**output, "Revision": len(self.states) - 1, "Error": "", "PartialResponse": False}
+
+
+def get(key: str, end: str = "", limit: int = 0, revision: int = 0) -> dict:
+    return {"Type": "range", "Txn": None, "Range": {"Start": key, "End": end, "Limit": limit, "Revision": revision}}
+
+
+def put(*keys: str, value: str, lease: int = 0, conditions: list | None = None) -> dict:
+    puts = [{"Type": "put-operation", "Put": {"Key": k, "Value": {"Value": value}, "LeaseID": lease}} for k in keys]
+    return {"Type": "txn", "Txn": {"Conditions": conditions, "OperationsOnSuccess": puts}}
+
+
+def delete(key: str) -> dict:
+    actions = [{"Type": "delete-operation", "Delete": {"Key": key}}]
+    return {"Type": "txn", "Txn": {"Conditions": None, "OperationsOnSuccess": actions}}
+
+
+def record(*requests: dict) -> list[dict]:
+    store = Store()
+    return [
+        {"ClientId": at % 2, "Input": one, "Call": 10 * at, "Output": store.execute(one), "Return": 10 * at + 5}
+        for at, one in enumerate(requests)
+    ]
+
+
+def random_records(seed: int, count: int = 150) -> list[dict]:
+    random, store, records, lease = Random(seed), Store(), [], 1
+    for at in range(count):
+        key, value = random.choice("abc"), str(at)
+        expected = [{"Key": key, "ExpectedRevision": random.choice(store.states[-2:]).get(key, (0, 0))[1]}]
+        request = random.choice([
+            get(key), get("a", "z", limit=2), get("a", "z", revision=random.randrange(1, len(store.states))),
+            put(key, value=value, lease=lease), put("a", "b", value=value), put(key, value=value, conditions=expected),
+            delete(key), {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": lease}},
+        ])  # fmt: skip
+        lease += request["Type"] == "leaseRevoke"
+        lost = random.random() < 0.1
+        output = {} if lost and random.random() < 0.5 else store.execute(request)
+        times = {"Call": 100 + 10 * at - random.randrange(35), "Return": 101 + 10 * at + random.randrange(35)}
+        records.append({"ClientId": at % 8, "Input": request, "Output": {"Error": "x"} if lost else output, **times})
+    return records
+
+
+def save(records: list[dict], indent: int | None = None) -> list[str]:
+    files = {Path(f"report/client-{one['ClientId']}/operations.json"): one["ClientId"] for one in records}
+    for file, client in files.items():
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text("".join(json.dumps(one, indent=indent) + "\n" for one in records if one["ClientId"] == client))
+    return list(map(str, files))
+
+
+def check_one_file(records: list[dict]) -> int:
+    Path("operations.json").write_text("".join(json.dumps(one) + "\n" for one in records))
+    return main(["check", "operations.json"])
+
+
+@pytest.fixture(autouse=True)
+def _elsewhere(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_correct_report_passes_and_a_changed_value_fails(seed):
+    records = random_records(seed)
+    save(records, indent=seed % 2 or None)
+    assert main(["check", "report"]) == OK
+    written = {one["Output"]["Revision"] for one in records if one["Output"].get("Txn", {}).get("Results")}
+    seen = [kv for one in records for kv in one["Output"].get("Range", {}).get("KVs", ())]
+    changed = Random(seed).choice([kv for kv in seen if kv["ModRevision"] in written and kv["Key"] == "c"])
+    changed["Value"]["Value"] = "never written"
+    save(records)
+    assert main(["check", "report"]) == FAILED
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_missing_client_is_never_a_violation(seed):
+    records = [one for one in random_records(seed) if one["ClientId"] > seed]
+    save(records)
+    assert main(["check", "report"]) == check_one_file(records) == INCONCLUSIVE
+
+
+def test_files_of_clients_are_one_history(capsys):
+    files = save(record(put("a", value="1"), get("a")))
+    for arguments in (files, files[1:]):
+        assert main(["check", "--json", *arguments]) == OK
+        (found,) = json.loads(capsys.readouterr().out)["histories"]
+        assert (found["format"], found["operations"]) == ("etcd", 2)
+
+
+def test_writes_of_other_clients_to_other_keys_are_harmless():
+    records = record(put("b", value="0"), put("a", value="1"), put("b", value="2"), get("a"))
+    assert check_one_file(records[1::2]) == OK
+
+
+def test_stale_read_is_found_without_the_other_clients(capsys):
+    records = record(put("b", value="0"), put("a", value="1"), get("a"), put("a", value="2"), get("a"))
+    records[-1]["Output"]["Range"] = records[2]["Output"]["Range"]
+    assert check_one_file(records[1:]) == FAILED
+    assert "Stale read" in capsys.readouterr().out
+
+
+def test_transaction_must_take_the_right_branch():
+    records = record(put("a", value="1"), put("a", value="2", conditions=[{"Key": "a", "ExpectedRevision": 2}]))
+    assert check_one_file(records) == OK
+    records[1]["Input"]["Txn"]["Conditions"][0]["ExpectedRevision"] = 0
+    assert check_one_file(records) == FAILED
+
+
+def test_long_value_equals_its_hash():
+    records = record(put("a", value="The quick brown fox jumps over the lazy dog"), get("a"))
+    records[1]["Output"]["Range"]["KVs"][0]["Value"] = {"Value": "", "Hash": 0x048FFF90}
+    assert check_one_file(records) == OK
+
+
+@pytest.mark.parametrize("change", [{"Type": "watch"}, {"Range": {"Start": "a", "Serializable": True}}])
+def test_request_outside_the_model_is_bad_input(change, capsys):
+    records = record(get("a"))
+    records[0]["Input"] |= change
+    assert check_one_file(records) == BAD_INPUT
+    assert "operations.json:1: " in capsys.readouterr().err
