@@ -12,6 +12,7 @@ import pytest
 
 from ha.world.real.external_programs import ExternalProgramError, find_etcd, find_haproxy
 
+IN_CI = os.environ.get("CI", "").lower() in {"true", "1"}
 _FINDERS = {"etcd": find_etcd, "haproxy": find_haproxy}
 
 
@@ -31,6 +32,6 @@ def require_package(name: str) -> None:
 
 
 def _missing(reason: str) -> NoReturn:
-    if os.environ.get("CI", "").lower() in {"true", "1"}:
+    if IN_CI:
         pytest.fail(f"CI must run this test, but {reason}")
     pytest.skip(reason)

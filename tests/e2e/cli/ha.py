@@ -10,8 +10,12 @@ import time
 from pathlib import Path
 
 import pytest
+import trio
 
+from ha.world.real.doctor import check_load
+from ha.world.real.machine_load import measure_load
 from tests import machine
+from tests.programs import IN_CI
 
 COMMAND = [sys.executable, "-m", "ha.cli.main"]
 
@@ -48,18 +52,16 @@ def wait_for_output(*arguments: str, home: Path, containing: str = "") -> str:
 def passing_run(file: str | Path, directory: Path, *, seed: int) -> dict:
     """Return the result of a run that must pass. No other test runs at the same time.
 
-    Skip the test if other programs kept the machine too busy for a verdict.
+    Skip the test if other programs keep the machine too busy for a verdict. CI tries the run in any case.
     """
     with machine.exclusive():
+        if not IN_CI and (load := check_load(trio.run(measure_load))).grade != "ok":
+            pytest.skip(f"the machine is too busy for a real run: {load.found}")
         done = ha("run", file, "--json", "--seed", str(seed), "--out", directory)
-    skip_if_too_busy(done, directory)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return json.loads(done.stdout)
-
-
-def skip_if_too_busy(done: subprocess.CompletedProcess[str], directory: Path) -> None:
     if done.returncode == 3 and "too busy" in done.stdout + done.stderr:
         pytest.skip(f"the machine was too busy for a verdict; the run is in {directory}")
+    assert done.returncode == 0, done.stdout + done.stderr
+    return json.loads(done.stdout)
 
 
 def start(*arguments: str | Path) -> subprocess.Popen[bytes]:
