@@ -116,7 +116,7 @@ async def _undo_on_interrupt(stream: trio.SocketStream) -> None:
             break
 
 
-def _show(event: FaultEvent, *, is_crash: bool) -> None:
+def _show(event: FaultEvent, *, is_crash: bool = False) -> None:
     are_running = all(isinstance(seen, dict) and "running" in seen for seen in event.evidence.values())
     if is_crash and event.action == "undo" and event.attested and are_running:
         return  # there was nothing to undo

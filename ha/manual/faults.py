@@ -9,13 +9,50 @@ from ha.spec.faults import FAULT_KINDS, INSTANT
 _PREFACE = """\
 A fault counts only with evidence that it took effect. Without evidence a run is inconclusive. All faults work in
 both worlds. They take `target`, `at`, `for` and `every`, and the fields in the table, which [Files](files.md#fault)
-describes.
+describes."""
 
-Faults of processes and links also hit the real etcd and HAProxy. Those of disks and clocks do not.
+_RULES = """\
+## How long a fault lasts
 
-In the real world the processes themselves disturb their links, disks and clocks. They confirm it, and count the
-effects. A disturbance without any effect is not evidence: for example, a partition between nodes that exchange no
-data, or a full disk without writes. In the simulated world the evidence comes from the simulation itself."""
+A fault lasts for its `for`, or until the load ends. Its undo releases what it holds back: data under `partition`,
+`delay` and `bandwidth`, and syncs under `slow-disk`. The `for` of `stop` begins when the processes have exited.
+
+`kill` and `wipe-disk` of one process are crashes, whatever their `for` is. The kubelet restarts the process after its
+back-off. The init system restarts the kubelet and the load balancer. The result records the time of each restart.
+To keep a process down, use `stop`: its undo starts the process without a back-off.
+
+A fault may begin late, because it waits for its `when` or for a leader. If the end of the load then cuts it short, it
+is not attested. It may lose a tenth of its `for`, or up to 250 ms if that is at most half.
+
+## Faults that overlap
+
+The end of one fault never ends another, in `ha run`, `ha chaos` and the live view.
+
+| overlap | result |
+|---|---|
+| `pause` of a node or its processes, several times | a process resumes when the last pause that covers it ends |
+| `kill`, `stop` or `wipe-disk` of a node, several times | the node boots when the last one ends |
+| a process starts, or its node boots, during its `pause` | it starts paused |
+| a node boots during the `stop` of one of its processes | that process stays down |
+| `restart` or `stop` of a paused process | SIGKILL, because it cannot handle SIGTERM |
+| `kill` or `restart` of what another fault keeps down | it stays down; the evidence is `already down` |
+| a process dies while its kubelet is paused or stopped | it stays down until the kubelet runs |
+| partitions, refusals and faults of disks | each stays in force until its own end |
+| delays, slow disks and clock offsets | they are summed; clock rates are multiplied; the lowest bandwidth applies |
+
+`kill` or `restart` of a process that is between two starts hits nothing, and is not attested.
+
+## Real processes
+
+Faults of processes and links also hit the real etcd and HAProxy. So do `slow-disk` and `disk-error`, for the real etcd.
+The other faults of disks, and those of clocks, do not: `ha` rejects them before the run.
+
+A fault of links covers every connection between the components of two nodes. It does not cover clients, which are no
+nodes. Nor does it cover a command in a Pod that connects straight to an address on another node, without a Service.
+
+The processes themselves disturb their links, disks and clocks. They confirm it, and count the effects. A disturbance
+without any effect is not evidence: for example, a partition between nodes that exchange no data, or a full disk
+without writes. In the simulated world the evidence comes from the simulation itself."""
 
 
 def markdown() -> str:
@@ -41,4 +78,4 @@ def _page() -> Iterator[str]:
         if fault.min_nodes > 1:
             hits = f"{fault.min_nodes} {hits} or more"
         yield "| " + " | ".join([f"`{name}`", hits, ", ".join(own), fault.summary, fault.evidence]) + " |"
-    yield from ["", "A field with a question mark may be left out."]
+    yield from ["", "A field with a question mark may be left out.", "", _RULES]

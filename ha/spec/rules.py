@@ -265,6 +265,25 @@ def _check_fault(shape: Topology, fault: Fault, path: str, report: Report) -> No
     is_fixed = hit and (len(hit) == 1 or _is_fixed(fault.target))
     if is_fixed and others:
         faults.check_other_end(fault, hit, others, path, report)
+    if fault.source is not None and not (is_fixed and set(others) <= set(hit)):
+        _check_source_count(shape, fault.target, fault.source, f"{path}.from", report)
+
+
+def _check_source_count(shape: Topology, target: Target, source: Target, path: str, report: Report) -> None:
+    """Report a `from` that takes none of the nodes that the target leaves, whichever nodes the target takes."""
+    selected = len(_selected_roles(shape, source.select))
+    taken = faults.count_taken(target, len(_selected_roles(shape, target.select)))
+    if source.select == target.select:
+        left = selected - taken
+    else:
+        hit, others = set(_candidates(shape, target.select)), set(_candidates(shape, source.select))
+        left = min(selected, len(others) - max(0, taken - len(hit - others)))
+    is_reported = (source.select == target.select and target.take == "all") or not faults.count_taken(source, selected)
+    if source.take == "minority" and left > 0 and not is_reported and not faults.count_taken(source, left):
+        message = f"only {left} of these nodes are outside the target, and they have no minority"
+        report(f"{path}.take", message, allowed="one, majority or all")
+    elif source.select == target.select and not left and not is_reported:
+        report(path, "all of these nodes are in the target", allowed="nodes outside the target")
 
 
 def _other_ends(shape: Topology, fault: Fault) -> list[str]:

@@ -15,7 +15,8 @@ from ha.cluster.cluster import Cluster
 from ha.cluster.plan import plan
 from ha.cluster.view import View
 from ha.experiment.judge import fault_records
-from ha.history import Event
+from ha.experiment.manual_faults import ManualFaults
+from ha.history import Event, FaultEvent, ProcessRestart
 from ha.history.result import FaultRecord
 from ha.spec import Fault, LogLine, NodeGroup, Target, Topology
 from ha.spec.faults import is_crash
@@ -148,3 +149,24 @@ def test_a_fault_that_begins_too_late_for_its_duration_is_not_attested(load_s: f
     (_, record), _ = run(fault("kill", None, 0.1, 1), late, load_s=load_s)
     assert record.evidence
     assert record.attested == is_attested
+
+
+def test_manual_faults_compose_and_a_crash_ends_with_the_restart() -> None:
+    async def main() -> None:
+        async with open_world(nodes=[NODE], seed=1) as world, world.client("test") as host:
+            cluster = Cluster(world, plan(TOPOLOGY, {NODE: world.address(NODE)}, cluster_token="t"))
+            await cluster.boot_all()
+            await cluster.wait_ready(host, timeout_s=30)
+            manual, events = ManualFaults(cluster, host, trio.current_time), []
+            manual.on_event = events.append
+            with trio.fail_after(1):
+                await manual.run(fault("kill", "etcd", 0, 60))
+            assert [type(event) for event in events] == [FaultEvent, ProcessRestart, FaultEvent]
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(manual.run, fault("pause", None, 0, 60))
+                await manual.run(fault("pause", None, 0, 1))
+                assert world.paused(NODE) == list(PROCESSES)
+                nursery.cancel_scope.cancel()
+            assert world.paused(NODE) == []
+
+    simulate(main, seed=1)

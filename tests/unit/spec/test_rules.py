@@ -1,7 +1,8 @@
 import pytest
 
 from ha.spec.load import scenario
-from ha.spec.rules import advice, hits_member_links
+from ha.spec.problems import SpecError
+from ha.spec.rules import advice, hints, hits_member_links
 from tests.unit.spec.conftest import TOPOLOGY
 
 EXPERIMENT = """\
@@ -60,3 +61,33 @@ def test_advice_covers_the_loss_of_a_majority_of_disks(write, topology: str, tar
 def test_faults_that_may_hit_links_between_members_are_recognized(write, topology: str, fault: str, hits) -> None:
     spec = scenario(topology, write("e.yaml", EXPERIMENT.format(topology=topology, fault=fault)))
     assert hits_member_links(spec.topology, spec.experiment) == hits
+
+
+@pytest.mark.parametrize(
+    ("fault", "is_hinted"),
+    [
+        ("fault: kill, target: {select: etcd, component: etcd}, for: 1s", True),
+        ("fault: kill, target: {select: etcd, component: etcd}", False),
+        ("fault: kill, target: etcd, for: 1s", False),
+        ("fault: stop, target: {select: etcd, component: etcd}, for: 1s", False),
+    ],
+)
+def test_a_crash_with_a_duration_gets_a_hint_to_stop(write, fault: str, *, is_hinted: bool) -> None:
+    loaded = scenario("stacked-3", write("e.yaml", EXPERIMENT.format(topology="stacked-3", fault=fault)))
+    assert ["'stop'" in hint for hint in hints(loaded.experiment)] == [True] * is_hinted
+
+
+@pytest.mark.parametrize(
+    "ends",
+    [
+        "target: etcd-leader, from: {select: etcd, take: minority}",
+        "target: {select: etcd, take: one}, from: {select: etcd, take: minority}",
+        "target: {select: etcd-leader, take: one}, from: etcd-leader",
+    ],
+)
+def test_a_partition_that_can_never_have_a_link_is_refused(write, ends: str) -> None:
+    with pytest.raises(SpecError) as refused:
+        scenario(
+            "stacked-3", write("e.yaml", EXPERIMENT.format(topology="stacked-3", fault=f"fault: partition, {ends}"))
+        )
+    assert [problem.field.removesuffix(".take") for problem in refused.value.problems] == ["faults[0].from"]
