@@ -166,22 +166,24 @@ def _explains(outage: Window, window: Window) -> bool:
 
 
 def _joined(windows: list[Window], successes_s: list[float]) -> list[Window]:
-    """Join the outages that no success separates. Few clients leave pauses between their failures."""
-    joined: list[Window] = []
+    """Continue each outage until the next success. Few clients leave pauses between their failures."""
+    by_success: dict[float, Window] = {}
     for window in windows:
-        if joined and not any(joined[-1].end_s <= at_s <= window.start_s for at_s in successes_s):
-            joined[-1] = Window(joined[-1].start_s, window.end_s)
-        else:
-            joined.append(window)
-    return joined
+        success_s = min((at_s for at_s in successes_s if at_s >= window.end_s), default=inf)
+        first = by_success.get(success_s, window)
+        by_success[success_s] = Window(first.start_s, window.end_s if success_s == inf else success_s)
+    return list(by_success.values())
 
 
 def _note_requests(group: Group, requests: list[Operation], now_s: float) -> None:
-    """Mark the time after the last request as unknown, once it is long."""
+    """Mark the time after the last request as unknown, once it is long. That also ends an outage."""
     group.requested_s = max([group.requested_s, *(one.completed_s or now_s for one in requests)])
     was_idle, group.is_idle = group.is_idle, now_s - group.requested_s > _IDLE_S
     if group.is_idle and not was_idle:
         group.changes.append(NO_REQUEST._replace(at_s=group.requested_s))
+        if group.down_since_s is not None:
+            group.outages.append(Window(group.down_since_s, group.requested_s))
+        group.down_since_s, group.unmeasured = None, []
 
 
 def _is_common(window: Window, operations: Iterable[Operation], now_s: float) -> bool:

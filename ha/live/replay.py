@@ -172,9 +172,14 @@ def _window_at(windows: Sequence[W], at_s: float) -> W | None:
 
 
 def _outage_entries(unavailability: dict[str, Unavailability]) -> list[Entry]:
-    """Return an entry for the end of each outage. Outages that overlap share one entry."""
+    """Return an entry for each outage that ended with a success. Outages that overlap share one entry."""
     together: list[list[tuple[str, Window]]] = []
-    windows = [(name, window) for name, found in unavailability.items() for window in found.windows]
+    windows = [
+        (name, window)
+        for name, found in unavailability.items()
+        for window in (found.windows[:-1] if found.open_ended else found.windows)
+        if all(pause.start_s != window.end_s for pause in found.unobserved)
+    ]
     for name, window in sorted(windows, key=lambda one: one[1].start_s):
         if not together or window.start_s > max(other.end_s for _, other in together[-1]):
             together.append([])

@@ -188,3 +188,15 @@ def test_time_without_requests_is_unknown() -> None:
     clients.add(write(9.5, 9.51))
     clients.measure(9.6)
     assert [(one.at_s, one.state) for one in group.changes] == [(1.01, "good"), (1.01, "unknown"), (9.51, "good")]
+
+
+@pytest.mark.parametrize(("success_s", "outage", "is_reported"), [(5, Window(2, 5), True), (9, Window(2, 3), False)])
+def test_requests_succeed_again_only_with_a_success(success_s: int, outage: Window, is_reported: bool) -> None:
+    """No write is due after the failures. A short pause belongs to the outage, and a long one is unknown."""
+    clients = Availability(is_sparse=True)
+    for operation in (write(1.0, 1.01), write(2.0, 2.5, "fail"), write(2.5, 3.0, "fail", client=1)):
+        clients.add(operation)
+    assert not any(clients.measure(now_s) for now_s in range(3, success_s))
+    clients.add(write(success_s - 0.01, success_s))
+    assert clients.measure(success_s + 0.1) == ([("write", outage)] if is_reported else [])
+    assert clients.groups["write"].outages == [outage]

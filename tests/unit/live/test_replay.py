@@ -65,3 +65,10 @@ def test_page_is_small_and_has_no_buttons_for_faults() -> None:
     page = render(sample())
     assert len(page) < 200_000
     assert "data-fault" not in page.partition('id="recording"')[0]
+
+
+def test_outage_that_outlasts_the_load_does_not_end_with_a_success() -> None:
+    outages = sample().result.unavailability
+    still_down = {name: msgspec.structs.replace(found, open_ended=True) for name, found in outages.items()}
+    assert "succeed again" in render(sample())
+    assert "succeed again" not in render(failed(unavailability=still_down))
