@@ -19,10 +19,10 @@ from ha.history import (
     ProcessRestart,
     ReadyChange,
 )
-from ha.history.result import DegradedWindow, FaultRecord, Window
+from ha.history.result import DegradedWindow, FaultRecord, Restart, Window
 from ha.report.finding import victim_state
 from ha.report.lanes import holder_node
-from ha.report.text import GROUPS, capitalized, degradation, enumeration, seconds
+from ha.report.text import GROUPS, capitalized, degradation, enumeration, restarts, seconds
 
 Kind: TypeAlias = Literal["fault", "undo", "good", "bad", "violation"]
 
@@ -39,7 +39,7 @@ def describe(event: Event, before: Event | None) -> Entry | None:  # noqa: C901,
     """What an observed change means. None: it needs no mention. `before`: the last event about the same thing."""
     match event:
         case ProcessRestart():
-            text = f"{victim_name(event.process)} was restarted by the {event.by} after {seconds(event.after_s)}"
+            text = f"{victim_name(event.process)} was {restarts([Restart(event.process, event.after_s, event.by)])}"
             return _entry(event, text, good=True)
         case ObserverChange():
             return _observer(event, before)

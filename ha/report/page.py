@@ -124,8 +124,8 @@ def _tiles(result: Result) -> Markup:
     tiles = [
         ("Longest write outage", *_outage(result.unavailability.get("write"))),
         ("Longest read outage", *_outage(result.unavailability.get("read"))),
-        ("Longest write degradation", *_degradation(result.degradation.get("write"))),
-        ("Longest read degradation", *_degradation(result.degradation.get("read"))),
+        ("Degraded writes", *_degradation(result.degradation.get("write"))),
+        ("Degraded reads", *_degradation(result.degradation.get("read"))),
         ("Lost writes", *_lost_writes(result)),
         ("Write latency", text.milliseconds(write.p50_ms if write else None), _p99(write.p99_ms if write else None)),
         ("Read latency", text.milliseconds(read.p50_ms if read else None), _p99(read.p99_ms if read else None)),
@@ -141,7 +141,7 @@ def _outage(found: Unavailability | None) -> tuple[str, str]:
     unobserved_s = sum(window.length_s for window in found.unobserved)
     unknown = f"; {text.seconds(unobserved_s)} unknown" if unobserved_s else ""
     if not found.windows and found.threshold_s is not None:
-        return "none seen" if unknown else "none", f"over {text.seconds(found.threshold_s)}{unknown}"
+        return "none seen" if unknown else "none", f"over {text.seconds(found.bound_s)}{unknown}"
     at_least = "≥ " if _is_longest_open(found) else ""
     return at_least + text.seconds(found.longest_s), f"{text.seconds(found.total_s)} in all{unknown}"
 
@@ -246,9 +246,10 @@ def _recovery(result: Result) -> Markup:
     worst = _phase_bars(text.recovery_phases(result), longest_s)
     if len(result.recoveries) == 1:
         return worst
+    titles = {fault.index: text.fault_title(fault) for fault in result.faults}
     each = [
         fragment(
-            el("h3", f"Fault {one.fault}: {one.target}"),
+            el("h3", f"Fault {one.fault}: {titles.get(one.fault, one.target)}"),
             _phase_bars(text.recovery_phases(replace(result, recoveries=[one])), longest_s),
         )
         for one in result.recoveries
@@ -378,7 +379,7 @@ def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
         del facts[1]
     if fault.processes:
         facts.append(("processes", ", ".join(fault.processes)))
-    facts += [(one.process, f"restarted by the {one.by} after {text.seconds(one.after_s)}") for one in fault.restarts]
+    facts += [(one.process, text.restarts([one])) for one in fault.restarts]
     facts += [(f"evidence, {victim}", text.evidence_details(seen)) for victim, seen in fault.evidence.items()]
     facts += [(f"undone, {victim}", text.evidence_details(seen)) for victim, seen in fault.undo_evidence.items()]
     if fault.error:

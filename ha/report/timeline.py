@@ -31,8 +31,8 @@ _LAYER_GAP = 0.15
 """Between two layers of a lane, as a share of a layer."""
 _LETTER, _INSET = 6.8 / 700, 12 / 700
 """The width of a letter of a label, and of the space around it, as a share of a page of usual width."""
-_PHONE_LANE_PX, _READABLE_PX = 300, 36
-"""The width of the lanes on a phone, and the least width at which a label that is cut off is worth showing."""
+_PHONE_SHARE = 250 / 700
+"""The width of the lanes on a phone, as a share of their usual width."""
 _HOLDER_COLOURS = 4
 
 
@@ -153,13 +153,14 @@ def _label(segment: Segment, lane: Lane, span: Span) -> Markup | None:
     look: str = segment.state
     place = _place(segment.start_s, segment.end_s, span)
     visible = (right - left) * span.zoom
-    if visible < _LETTER * len(segment.label) + _INSET:
+    needed = _LETTER * len(segment.label) + _INSET
+    if visible < needed:
         longest = max((one for one in lane.segments if one.state == "bad"), key=_length_s, default=None)
         if segment is not longest:
             return None
         look = "beside"
         place = f"left:{_percent(right)}" if right < 0.7 else f"right:{_percent(1 - left)}"
-    if visible * _PHONE_LANE_PX < _READABLE_PX and look != "beside":
+    if visible * _PHONE_SHARE < needed and look != "beside":
         look += " only-wide"
     return el("span", segment.label, class_=f"seg-label l-{look}", style=place, aria_hidden="true")
 

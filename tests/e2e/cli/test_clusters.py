@@ -25,7 +25,7 @@ from tests.e2e.cli.ha import COMMAND, ha, processes_of, wait_for_output, wait_go
 from tests.programs import require
 
 if TYPE_CHECKING:
-    from playwright.sync_api import Page
+    from playwright.sync_api import Locator, Page
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
@@ -275,6 +275,34 @@ def test_page_kills_the_leader_and_counts_the_outage(home: Path, tmp_path: Path)
     faults = load_scenario(tmp_path / "saved.yaml", None).scenario.experiment.faults
     last = faults[-2:]  # earlier tests injected faults as well
     assert [(fault.fault, fault.target.select) for fault in last] == [("kill", killed), ("pause", frozen)]
+
+
+def test_page_shows_clients_and_nodes_on_the_first_screen(home: Path) -> None:
+    """Neither the tour nor the selected part may hide them."""
+    with chromium() as browser:
+        page = browser.new_page(viewport={"width": 1280, "height": 800})
+        page.goto(_state(home)["page"])
+        node = page.locator("#cluster [data-node=control-plane-1]:not([data-component])").locator("visible=true")
+        page.locator("#clients .lane").nth(3).wait_for()
+        assert page.locator("#tour").is_visible()
+        assert _edges(node)[1] < 800
+
+        page.set_viewport_size({"width": 390, "height": 800})
+        page.reload()
+        page.locator("#clients .lane").nth(3).wait_for()
+        assert _edges(node)[1] < 800
+        page.locator("#cluster [data-node=worker-1][data-component=kubelet]").locator("visible=true").click()
+        page.locator("#panel").get_by_role("button", name="Stop").wait_for()
+        top, bottom = _edges(page.locator("#clients"))
+        assert 0 <= top < bottom < _edges(page.locator("#panel"))[0]
+        assert page.evaluate("document.documentElement.scrollWidth") == 390
+
+
+def _edges(element: Locator) -> tuple[float, float]:
+    """The top and the bottom of an element on the screen."""
+    box = element.bounding_box()
+    assert box is not None
+    return box["y"], box["y"] + box["height"]
 
 
 def _cpu_s(pid: int) -> float:

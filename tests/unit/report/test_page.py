@@ -189,7 +189,7 @@ def test_degradation_and_unknown_time_are_among_the_figures() -> None:
     found = Degradation(longest_s=10.0, total_s=10.0, share=0.33, windows=[window], slow_s=0.1)
     idle = Unavailability(longest_s=0.0, total_s=0.0, threshold_s=0.1, unobserved=[Window(3.0, 8.0)])
     seen = words(degradation={"write": found}, unavailability={"read": idle})
-    assert "Longest write degradation 10.0 s 33 % failed" in seen
+    assert "Degraded writes 10.0 s 33 % failed" in seen
     assert "5.00 s unknown" in seen
 
 
@@ -198,5 +198,5 @@ def test_run_of_the_first_release_has_a_report_and_a_replay() -> None:
     if not stored.is_dir():
         pytest.skip("the stored run is missing")
     run = directory.load(stored)
-    assert "Longest write degradation — not measured" in Page(report.render(run)).words
+    assert "Degraded writes — not measured" in Page(report.render(run)).words
     assert run.result.experiment in replay.render(run)
