@@ -71,15 +71,23 @@ def _is_trigger(fault: FaultRecord, window: Window, requests: Sequence[Operation
     """`requests`: in the order in which they were due. The first one of a window may be due just before the fault."""
     if not fault.injected_s - slow_s <= window.start_s <= in_force(fault).end_s + PAUSE_S:
         return False
-    disturbed_s = fault.injected_s + fault.took_s
+    return not has_recovered(requests, Window(fault.injected_s + fault.took_s, window.start_s), slow_s)
+
+
+def has_recovered(requests: Sequence[Operation], within: Window, slow_s: float) -> bool:
+    """Report whether clients that were disturbed at the start of a window were served promptly again before its end.
+
+    `requests`: in the order in which they were due.
+    """
+    disturbed_s = within.start_s
     for request in requests:
-        if due_s(request) >= window.start_s:
+        if due_s(request) >= within.end_s:
             break
         if is_failed(request) or ended_s(request) - due_s(request) > slow_s:
             disturbed_s = max(disturbed_s, ended_s(request))
         elif request.outcome == "ok" and due_s(request) > disturbed_s + _CALM_S:
-            return False
-    return True
+            return True
+    return False
 
 
 def _sufficient(

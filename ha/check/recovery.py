@@ -21,9 +21,10 @@ A fault hits a component if it names its process, or no process at all (the whol
 the components that are cut off from what they need (`ha.check.reachability`), whatever its target is.
 
 A fault counts from the beginning of its injection, but takes effect up to a second later. Writes that succeed in
-between prove nothing. So *first_write* looks for an outage (`ha.check.availability`) that begins within this second and
-before the next fault, and takes the first success after it. Without such an outage it takes the first successful write
-invoked after the injection. If no write was due for a while before that success, `watched_s` has the last failure.
+between prove nothing. So *first_write* takes the first success after an outage (`ha.check.availability`) that begins
+within this second, before the next fault and before the clients have recovered, and that lasts longer than its delay.
+Without such an outage it takes the first successful write invoked after the injection. If no write was due for a while
+before that success, `watched_s` has the last failure.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ from itertools import pairwise
 from math import inf
 
 from ha.check.availability import FLOOR_S, unavailability
+from ha.check.causes import has_recovered
 from ha.check.pods import is_replaceable
 from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, group_of, is_failed
@@ -73,7 +75,7 @@ def recoveries(events: Sequence[Event], operations: Sequence[Operation], nodes: 
     """One `Recovery` for each injection that hit a node, in order."""
     ordered = sorted(events, key=lambda event: event.at_s)
     injected = [event for event in ordered if isinstance(event, FaultEvent) and event.action == "inject"]
-    writes = [o for o in operations if group_of(o) == "write"]
+    writes = sorted((o for o in operations if group_of(o) == "write"), key=due_s)
     outages = _outages(writes)
     return [_recover(_Injection(fault, injected, ordered, nodes, writes, outages)) for fault in injected if fault.nodes]
 
@@ -255,7 +257,14 @@ def _first_write(injection: _Injection) -> float | None:
         return None
     injected_s = injection.fault.at_s
     effect_s = min([injected_s + _EFFECT_S, *(one.at_s for one in injection.later())])
-    outages = [o for o in injection.outages if o.start_s <= effect_s and o.end_s > injected_s]
+    in_effect_s = injected_s + injection.fault.took_s
+    outages = [
+        outage
+        for outage in injection.outages
+        if outage.end_s > injected_s
+        and outage.start_s <= min(effect_s, in_effect_s + outage.length_s)
+        and not has_recovered(injection.writes, Window(in_effect_s, outage.start_s), FLOOR_S)
+    ]
     outage_end_s = max((outage.end_s for outage in outages), default=None)
     successes_s = [
         write.completed_s

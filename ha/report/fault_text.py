@@ -39,6 +39,7 @@ _PLURALS = {
 }
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven")
 _CLAUSES_SHOWN = 2
+_MOMENT_S = 0.05
 
 
 def victim_state(fault: str) -> str:
@@ -56,8 +57,8 @@ def leader_node(run: Run, at_s: float) -> str | None:
 def describe(run: Run, faults: Sequence[FaultRecord]) -> str:
     """Return what some faults did. Faults of one kind that were in force together share a clause."""
     clauses = list(dict.fromkeys(_clause(run, together) for together in _grouped(faults)))
-    more = [text.plural(len(clauses) - _CLAUSES_SHOWN, "more fault") + " hit"] if clauses[_CLAUSES_SHOWN:] else []
-    return text.enumeration([*clauses[:_CLAUSES_SHOWN], *more], "and")
+    more = f" (and {text.plural(len(clauses) - _CLAUSES_SHOWN, 'more fault')})" if clauses[_CLAUSES_SHOWN:] else ""
+    return ", and ".join(clauses[:_CLAUSES_SHOWN]) + more
 
 
 def _grouped(faults: Sequence[FaultRecord]) -> Iterator[list[FaultRecord]]:
@@ -66,10 +67,16 @@ def _grouped(faults: Sequence[FaultRecord]) -> Iterator[list[FaultRecord]]:
         together = [rest.pop(0)]
         for fault in rest.copy():
             is_alike = _kind(fault) == _kind(together[0])
-            if is_alike and all(in_force(fault).overlaps(in_force(other)) for other in together):
+            if is_alike and all(_are_simultaneous(fault, other) for other in together):
                 together.append(fault)
                 rest.remove(fault)
         yield together
+
+
+def _are_simultaneous(a: FaultRecord, b: FaultRecord) -> bool:
+    """Report whether two faults overlap by more than a moment."""
+    first, second = sorted(map(in_force, (a, b)), key=lambda span: span.start_s)
+    return second.start_s + _MOMENT_S < first.end_s or second.start_s - first.start_s < _MOMENT_S
 
 
 def _kind(fault: FaultRecord) -> tuple[str, set[str]]:

@@ -109,8 +109,13 @@ def _failure(run: Run) -> str:
     if not result.convicted_by:
         return result.reason.removesuffix(".")
     checker = result.convicted_by[0]
-    at_s = next((claim.at_s for claim in result.claims if claim.checker == checker and claim.held is False), None)
-    faults = next((faults for one, faults in _incidents(run) if one.window.start_s == at_s), None)
+    claim = next((claim for claim in result.claims if claim.checker == checker and claim.held is False), None)
+    faults: list[FaultRecord] = []
+    if claim is not None and claim.at_s is not None:
+        windows = [(group, one) for group, found in result.unavailability.items() for one in found.windows]
+        windows += [(group, one) for group, found in result.degradation.items() for one in found.episodes]
+        broken = ((g, one) for g, one in windows if one.start_s == claim.at_s and f" {g} " in claim.expectation)
+        faults = next((causes(run, group, window) for group, window in broken), [])
     return _violation(result, checker) + (f"; {describe(run, faults)}" if faults else "")
 
 

@@ -1,0 +1,64 @@
+"""Each entry brings back a false verdict of an earlier release, by undoing its fix."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+
+import pytest
+from msgspec.structs import replace
+
+from ha.check import availability, degradation
+from ha.cluster.observer import Observer
+from ha.report import fault_text
+from ha.world.holds import Holds
+
+
+def _holds(patch):
+    """The first undo ends all faults on a node."""
+    patch.setattr(Holds, "released", lambda *_: Holds())
+
+
+def _due_times(patch):
+    """An outage begins when a request is sent, and time without requests is healthy."""
+    measure = availability._measure
+
+    def as_sent(requests, *others):
+        found = measure([replace(request, due_s=None) for request in requests], *others)
+        return replace(found, longest_possible_s=None, total_possible_s=None, unobserved=[])
+
+    patch.setattr(availability, "_measure", as_sent)
+
+
+def _degradation(patch):
+    """Only outages are reported."""
+    patch.setattr(degradation, "_unexplained", lambda *_: ())
+
+
+def _observer(patch):
+    """Leases are watched through the load balancer."""
+    client = Observer._client
+    patch.setattr(Observer, "_client", lambda self, _: client(self, self._plan.endpoint))
+
+
+def _wording(patch):
+    """Every process is called a node."""
+    subject = fault_text._subject
+    patch.setattr(fault_text, "_subject", lambda run, hit, fault: subject(run, hit, replace(fault, processes=[])))
+
+
+REVERTS = {
+    "holds": _holds,
+    "due-times": _due_times,
+    "degradation": _degradation,
+    "observer": _observer,
+    "wording": _wording,
+}
+
+
+@contextmanager
+def reverted(name):
+    """With None, nothing is reverted."""
+    with pytest.MonkeyPatch.context() as patch:
+        if name is not None:
+            REVERTS[name](patch)
+        yield
