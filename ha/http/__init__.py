@@ -29,6 +29,7 @@ from ha.http.client import (
 )
 from ha.http.messages import Handler, Limits, Log, Request, Response, Send, StreamingResponse, Takeover, Tunnel
 from ha.http.server import serve
+from ha.tcp import Traffic, accept_forever, is_shortage, peer_of, relay  # the first release had them here
 
 __all__ = [
     "Client",
@@ -46,6 +47,11 @@ __all__ = [
     "StreamedResponse",
     "StreamingResponse",
     "Takeover",
+    "Traffic",
     "Tunnel",
+    "accept_forever",
+    "is_shortage",
+    "peer_of",
+    "relay",
     "serve",
 ]

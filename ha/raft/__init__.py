@@ -35,6 +35,7 @@ __all__ = [
     "Engine",
     "JournalCorruptError",
     "NoLeaderError",
+    "NotInTimeError",
     "OutcomeUnknownError",
     "OverloadedError",
     "PeerStatistics",
@@ -51,3 +52,5 @@ ENGINES: Mapping[str, type[Replica | StockReplica]] = MappingProxyType(
     {"pysyncobj": Replica, "pysyncobj-stock": StockReplica}
 )
 """By the names that topologies use."""
+NotInTimeError = RequestTimeoutError
+"""Its name in the first release."""

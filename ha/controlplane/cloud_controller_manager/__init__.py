@@ -19,7 +19,9 @@ from ha.kube.client import KubeClient
 from ha.kube.events import EventRecorder
 from ha.world import Host
 
-__all__ = ["Cloud", "Config", "Machine", "serve"]
+__all__ = ["LEASE_NAME", "Cloud", "Config", "Machine", "serve"]
+
+LEASE_NAME = "cloud-controller-manager"
 
 
 class Config(CandidateConfig, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -39,5 +41,4 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
         }
         return Manager(context, controllers)
 
-    name = "cloud-controller-manager"
-    await run_candidate(host, config, name, name, make, task_status=task_status)
+    await run_candidate(host, config, LEASE_NAME, LEASE_NAME, make, task_status=task_status)

@@ -34,7 +34,9 @@ from ha.kube.events import EventRecorder
 from ha.kube.meta import OWNERSHIP_FIELD
 from ha.world import Host
 
-__all__ = ["Config", "make_manager", "serve"]
+__all__ = ["LEASE_NAME", "Config", "make_manager", "serve"]
+
+LEASE_NAME = "kube-controller-manager"
 
 
 class Config(CandidateConfig, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -53,7 +55,7 @@ class Config(CandidateConfig, frozen=True, forbid_unknown_fields=True, kw_only=T
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Run until cancelled. Started when the health endpoint listens. Raises LostLeaseError."""
     make = partial(make_manager, config=config, host=host)
-    await run_candidate(host, config, "kube-controller-manager", "controllermanager", make, task_status=task_status)
+    await run_candidate(host, config, LEASE_NAME, "controllermanager", make, task_status=task_status)
 
 
 def make_manager(client: KubeClient, events: EventRecorder, config: Config, *, host: Host) -> Manager:

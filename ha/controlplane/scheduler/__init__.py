@@ -10,7 +10,9 @@ from ha.controlplane.candidate import CandidateConfig, run_candidate
 from ha.controlplane.scheduler.scheduler import Scheduler
 from ha.world import Host
 
-__all__ = ["Config", "serve"]
+__all__ = ["LEASE_NAME", "Config", "serve"]
+
+LEASE_NAME = "kube-scheduler"
 
 
 class Config(CandidateConfig, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -20,4 +22,4 @@ class Config(CandidateConfig, frozen=True, forbid_unknown_fields=True, kw_only=T
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Run until cancelled. Started when the health endpoint listens. Raises LostLeaseError."""
     make = partial(Scheduler, host=host)
-    await run_candidate(host, config, "kube-scheduler", "default-scheduler", make, task_status=task_status)
+    await run_candidate(host, config, LEASE_NAME, "default-scheduler", make, task_status=task_status)
