@@ -95,7 +95,7 @@ class LoadedScenario:
         return list(dict.fromkeys(document.path for document in documents))
 
     def time_factor(self, spec: Scenario) -> float:
-        """Return by how much the times of `spec`, this scenario with any timings, differ from those of the file."""
+        """Return by experiment much the times of `spec`, this scenario with any timings, differ from those of the file."""
         written = self.experiment.spec
         assert isinstance(written, Experiment)
         return round(spec.experiment.duration_s / written.duration_s, 3)
@@ -134,14 +134,16 @@ def load_topology(
     """
     document = load_document(resolve(path, kinds=["topology"]))
     part = document.part("topology") if isinstance(document.spec, Scenario) else Part(document)
-    shape = part.spec
-    if not isinstance(shape, Topology):
+    topology = part.spec
+    if not isinstance(topology, Topology):
         raise SpecError([_wrong_kind(path, document.spec, "a Topology or a Scenario")])
-    shape = override_topology(shape, engine=engine, load_balancer=load_balancer, timings=timings, insecure=insecure)
+    topology = override_topology(
+        topology, engine=engine, load_balancer=load_balancer, timings=timings, insecure=insecure
+    )
     problems, report = part.problems()
-    _check_topology(shape, world, report)
+    _check_topology(topology, world, report)
     problems.raise_any()
-    return shape
+    return topology
 
 
 def scenario(path: Path | str, chaos: Path | str | None = None) -> Scenario:
@@ -171,7 +173,7 @@ def scenarios(document: Document) -> list[LoadedScenario]:
     if isinstance(document.spec, Scenario):
         return [LoadedScenario(document.spec, document, document.part("topology"), document.part("experiment"))]
     if isinstance(document.spec, Experiment):
-        return [_combine(document, Part(shape), Part(document)) for shape in document.references.values()]
+        return [_combine(document, Part(topology), Part(document)) for topology in document.references.values()]
     return []
 
 
@@ -196,10 +198,10 @@ def _check_scaled(spec: Scenario, loaded: LoadedScenario) -> None:
     problems.raise_any()
 
 
-def _check_topology(shape: Topology, world: WorldName, report: Report) -> None:
-    rules.topology(shape, report)
+def _check_topology(topology: Topology, world: WorldName, report: Report) -> None:
+    rules.topology(topology, report)
     if world == "sim":
-        rules.simulated(shape, report)
+        rules.simulated(topology, report)
 
 
 def _load_both(files: _Files, path: Path | str, chaos: Path | str | None) -> tuple[Document, Document | None]:
@@ -228,29 +230,29 @@ def _load_both(files: _Files, path: Path | str, chaos: Path | str | None) -> tup
     return given, experiment
 
 
-def _combine(given: Document, topology: Part, experiment: Part) -> LoadedScenario:
+def _combine(given: Document, topology_part: Part, experiment_part: Part) -> LoadedScenario:
     """Make a scenario of two parts. Raises SpecError if they do not fit."""
-    shape, how = topology.spec, experiment.spec
-    assert isinstance(shape, Topology)
-    assert isinstance(how, Experiment)
-    problems, report = experiment.problems()
-    rules.combination(shape, how, report)
+    topology, experiment = topology_part.spec, experiment_part.spec
+    assert isinstance(topology, Topology)
+    assert isinstance(experiment, Experiment)
+    problems, report = experiment_part.problems()
+    rules.combination(topology, experiment, report)
     problems.raise_any()
-    name = f"{how.name}-on-{shape.name}"[:63].rstrip("-")
-    spec = Scenario(name=name, topology=shape, experiment=fit_timings(how, shape))
+    name = f"{experiment.name}-on-{topology.name}"[:63].rstrip("-")
+    spec = Scenario(name=name, topology=topology, experiment=fit_timings(experiment, topology))
     if isinstance(given.spec, Scenario):
         kept = given.spec
         spec = msgspec.structs.replace(
             spec, world=kept.world, seed=kept.seed, branches=kept.branches, mutant=kept.mutant
         )
-    loaded = LoadedScenario(spec, given, topology, experiment)
+    loaded = LoadedScenario(spec, given, topology_part, experiment_part)
     _check_scaled(spec, loaded)
     return loaded
 
 
-def _default_experiment(shape: Topology) -> str:
-    survives = shape.count(shape.etcd_role) >= 3
-    if shape.store_alone:
+def _default_experiment(topology: Topology) -> str:
+    survives = topology.count(topology.etcd_role) >= 3
+    if topology.store_alone:
         return "store-kill-leader" if survives else "store-cold-restart"
     return "kill-etcd-leader" if survives else "cold-restart"
 
@@ -339,20 +341,20 @@ class _FileLoader:
         return found["kind"]
 
     def _topology(self) -> Topology | None:
-        shape = convert(self._root, Topology, self._problems, header=_HEADER)
-        if shape is None:
+        topology = convert(self._root, Topology, self._problems, header=_HEADER)
+        if topology is None:
             return None
-        rules.topology(shape, self._problems.report)
-        return self._derive(shape, self._root)
+        rules.topology(topology, self._problems.report)
+        return self._derive(topology, self._root)
 
-    def _derive(self, shape: Topology, node: parse.Node) -> Topology:
+    def _derive(self, topology: Topology, node: parse.Node) -> Topology:
         """Set what depends on the file: absolute paths, and the name of the timings."""
-        etcd, balancer = shape.etcd, shape.load_balancer
+        etcd, balancer = topology.etcd, topology.load_balancer
         if etcd.binary is not None:
             etcd = msgspec.structs.replace(etcd, binary=str(self._path.parent.absolute() / etcd.binary))
         if balancer.binary is not None:
             balancer = msgspec.structs.replace(balancer, binary=str(self._path.parent.absolute() / balancer.binary))
-        return msgspec.structs.replace(shape, etcd=etcd, load_balancer=balancer, timings_name=_timings_name(node))
+        return msgspec.structs.replace(topology, etcd=etcd, load_balancer=balancer, timings_name=_timings_name(node))
 
     def _experiment(self) -> Experiment | None:
         experiment = convert(self._root, Experiment, self._problems, header=_HEADER)
@@ -361,9 +363,9 @@ class _FileLoader:
         rules.experiment(experiment, self._problems.lines, self._problems.report)
         report = self._problems.within(ROOT)
         for i, name in enumerate(experiment.topologies):
-            shape = self._reference(name, Topology, f"topologies[{i}]")
-            if shape is not None:
-                rules.combination(shape, experiment, report)
+            topology = self._reference(name, Topology, f"topologies[{i}]")
+            if topology is not None:
+                rules.combination(topology, experiment, report)
         return experiment
 
     def _is_within_limits(self, experiment: Experiment, path: str) -> bool:
@@ -380,9 +382,9 @@ class _FileLoader:
         assert isinstance(root, parse.Mapping)
         if isinstance(file.topology, Topology):
             rules.topology(file.topology, self._problems.within("topology"))
-            shape: Topology | None = self._derive(file.topology, root.entries["topology"].value)
+            topology: Topology | None = self._derive(file.topology, root.entries["topology"].value)
         else:
-            shape = self._reference(file.topology, Topology, "topology")
+            topology = self._reference(file.topology, Topology, "topology")
         is_valid_topology = not self._problems.found
         if isinstance(file.experiment, Experiment):
             if not self._is_within_limits(file.experiment, "experiment"):
@@ -391,38 +393,38 @@ class _FileLoader:
             prefix = "experiment."
             present = {field.removeprefix(prefix) for field in self._problems.lines if field.startswith(prefix)}
             rules.experiment(file.experiment, present, self._problems.within("experiment"))
-            how: Experiment | None = file.experiment
+            experiment: Experiment | None = file.experiment
         else:
-            how = self._reference(file.experiment, Experiment, "experiment")
+            experiment = self._reference(file.experiment, Experiment, "experiment")
         rules.scenario(file, self._problems.report)
-        if shape is not None and file.world == "sim":
-            rules.simulated(shape, self._problems.report, "topology")
-        if shape is None or how is None:
+        if topology is not None and file.world == "sim":
+            rules.simulated(topology, self._problems.report, "topology")
+        if topology is None or experiment is None:
             return None
-        if how.topologies == [_OWN_TOPOLOGY]:
-            how = msgspec.structs.replace(how, topologies=[shape.name])
+        if experiment.topologies == [_OWN_TOPOLOGY]:
+            experiment = msgspec.structs.replace(experiment, topologies=[topology.name])
         if is_valid_topology:
-            self._check_combination(shape, how, file)
+            self._check_combination(topology, experiment, file)
         return Scenario(
             name=file.name,
-            topology=shape,
-            experiment=fit_timings(how, shape),
+            topology=topology,
+            experiment=fit_timings(experiment, topology),
             world=file.world,
             seed=file.seed,
             branches=file.branches,
             mutant=file.mutant,
         )
 
-    def _check_combination(self, shape: Topology, how: Experiment, file: ScenarioFile) -> None:
+    def _check_combination(self, topology: Topology, experiment: Experiment, file: ScenarioFile) -> None:
         """Report in the file of the experiment what does not fit the topology."""
         if isinstance(file.experiment, Experiment):
-            rules.combination(shape, how, self._problems.within("experiment"))
+            rules.combination(topology, experiment, self._problems.within("experiment"))
             return
         problems, report = Part(self._references["experiment"]).problems()
-        rules.combination(shape, how, report)
+        rules.combination(topology, experiment, report)
         if problems.found:
-            message = f"{file.experiment!r} does not fit topology {shape.name!r}"
-            self._problems.report("experiment", message, allowed=f"the topologies {', '.join(how.topologies)}")
+            message = f"{file.experiment!r} does not fit topology {topology.name!r}"
+            self._problems.report("experiment", message, allowed=f"the topologies {', '.join(experiment.topologies)}")
             self._problems.found.extend(problems.found)
 
     def _benchmark(self) -> Benchmark | None:

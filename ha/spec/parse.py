@@ -31,6 +31,8 @@ _NEEDS_QUOTES = re.compile(
     r"""[- ]*[\w-]+: +(?:[@`%*&!]|[^"'\[{#\s][^#]*:(?: |$)|(?:"[^"]*"|'[^']*'|\[[^]]*]) *[^#\s,])"""
 )
 """A field whose text begins with a character of YAML, contains a colon, or goes on after quotes or brackets."""
+_NO_BREAK_SPACE = re.compile(r"^[- ]*(?:[\w-]+:)?\xa0", re.MULTILINE)
+"""Where YAML needs a space. Text that is copied from a web page has them."""
 _NULL = re.compile(r"~|null|Null|NULL|")
 _TRUE = re.compile(r"true|True|TRUE")
 _FALSE = re.compile(r"false|False|FALSE")
@@ -140,7 +142,8 @@ def _syntax(path: Path, text: str, error: yaml.YAMLError) -> Problem:
     message = ": ".join(part for part in parts if part) or str(error).splitlines()[0]
     if not isinstance(error, _TooLargeError):
         line = "".join(text.splitlines()[mark.line : mark.line + 1]) if mark else ""
-        message = f"not valid YAML: {message}{_advice(message, line)}"
+        advice = "; replace the no-break spaces by spaces" if _NO_BREAK_SPACE.search(text) else _advice(message, line)
+        message = f"not valid YAML: {message}{advice}"
     return Problem(
         file=str(path),
         field=ROOT,
@@ -154,6 +157,8 @@ def _advice(message: str, line: str) -> str:
     """Return how to correct a line that is not valid YAML, for the end of the message. Empty if it is not known."""
     if "'\\t'" in message:
         return "; use spaces, not tabs"
+    if line.startswith("```"):
+        return "; remove the lines of the Markdown fence"
     if _NEEDS_QUOTES.match(line) or "but got ':'" in message:
         return "; put the text in quotes"
     if "mapping values are not allowed" in message:

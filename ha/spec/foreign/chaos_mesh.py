@@ -24,7 +24,7 @@ _EQUIVALENT: dict[tuple[str, str], FaultName] = {
     ("network", "bandwidth"): "bandwidth",
     ("pod", "pod-kill"): "kill",
     ("pod", "container-kill"): "kill",
-    ("pod", "pod-failure"): "pause",
+    ("pod", "pod-failure"): "stop",
     ("io", "latency"): "slow-disk",
     ("io", "fault"): "disk-error",
     ("io", "mistake"): "bit-flip",

@@ -60,7 +60,9 @@ def test_text_that_yaml_takes_for_something_else_needs_quotes(write, claim: str)
     assert found.line == 5
 
 
-def test_tabs_and_wrong_indentation_are_named(write) -> None:
+def test_slips_of_layout_are_named(write) -> None:
+    assert "no-break" in problem(write, TOPOLOGY.replace("name: ", "name:\N{NO-BREAK SPACE}")).message
+    assert "Markdown" in problem(write, f"```yaml{TOPOLOGY}```").message
     assert "not tabs" in problem(write, TOPOLOGY + "etcd:\n\ttopology: stacked\n").message
     assert "indentation" in problem(write, TOPOLOGY + "timings: fast\n  security: none\n").message
 
