@@ -58,13 +58,13 @@ def main(argv: Sequence[str] | None = None) -> int:
     if "_ARGCOMPLETE" in environ:
         resolve_name("ha.cli.completion:complete")(commands)
     words = " ".join(sys.argv[1:] if argv is None else argv)
-    with nullcontext() if escape(words) == words else escaping_streams():  # argparse colours its own output
-        arguments = commands.parse_args(argv)
     NOTES.handlers = [_NotePrinter()]
     try:
+        with nullcontext() if escape(words) == words else escaping_streams():  # argparse colours its own output
+            arguments = commands.parse_args(argv)
         with escaping_streams():
             return _run(arguments)
-    except BrokenPipeError:  # while an error was printed
+    except BrokenPipeError:  # while an error or the help was printed
         return errors.READER_GONE
     finally:
         _close_broken_streams()

@@ -95,7 +95,7 @@ class LoadedScenario:
         return list(dict.fromkeys(document.path for document in documents))
 
     def time_factor(self, spec: Scenario) -> float:
-        """Return by experiment much the times of `spec`, this scenario with any timings, differ from those of the file."""
+        """Return by how much the times of `spec`, this scenario with any timings, differ from those of the file."""
         written = self.experiment.spec
         assert isinstance(written, Experiment)
         return round(spec.experiment.duration_s / written.duration_s, 3)

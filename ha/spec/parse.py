@@ -183,16 +183,15 @@ class _Loader(yaml.BaseLoader):
 
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
         event = self.peek_event()  # type: ignore[no-untyped-call]
+        mark = event.start_mark
         if isinstance(event, yaml.AliasEvent):
             node = super().compose_node(parent, index)
             if node not in self._extents:
-                raise _TooLargeError(
-                    problem="an alias inside its own anchor is not supported", problem_mark=event.start_mark
-                )
-            self._grow(*self._extents[node], event.start_mark)
+                raise _TooLargeError(problem="an alias inside its own anchor is not supported", problem_mark=mark)
+            self._grow(*self._extents[node], mark)
             return node
         size, deepest, self._deepest = self._size, self._deepest, 0
-        self._grow(len(getattr(event, "value", "")) or 1, 1, event.start_mark)
+        self._grow(len(getattr(event, "value", "")) or 1, 1, mark)
         self._depth += 1
         node = super().compose_node(parent, index)
         self._depth -= 1
