@@ -85,8 +85,10 @@ async def _inject(place: Address, token: str, fault: Fault) -> int:
         raise CommandError(
             f"the background process of the cluster does not respond: {error}", errors.INCONCLUSIVE
         ) from error
+    # A cluster of an earlier release rejects the fields that were added since, even without a value.
+    fields = {name: value for name, value in msgspec.to_builtins(fault).items() if value is not None}
     async with stream, trio.open_nursery() as nursery:
-        await stream.send_all(f"{token} ".encode() + msgspec.json.encode(fault) + b"\n")
+        await stream.send_all(f"{token} ".encode() + msgspec.json.encode(fields) + b"\n")
         nursery.start_soon(_undo_on_interrupt, stream)
         buffer = b""
         async for data in stream:

@@ -201,7 +201,7 @@ class _ListFaults(argparse.Action):
 
 def add_fault_arguments(parser: argparse.ArgumentParser, *, until: str) -> None:
     """Add the arguments that describe a fault. `until`: when it ends by default."""
-    parser.add_argument("fault", choices=get_args(FaultName), metavar="FAULT", help="see 'ha list faults'")
+    parser.add_argument("fault", type=_fault, choices=get_args(FaultName), metavar="FAULT", help="see 'ha list faults'")
     parser.add_argument("target", metavar="TARGET", help="the nodes that it hits")
     parser.add_argument("--component", choices=get_args(Component), help="hit only this process of each node")
     parser.add_argument("--take", choices=("one", "minority", "majority", "all"), help="how many of the matching nodes")
@@ -380,11 +380,18 @@ def _seed(text: str) -> int:
 
 
 def _mutant(text: str) -> str:
-    known = get_args(MutantName)
+    return _one_of("mutant", text, get_args(MutantName))
+
+
+def _fault(text: str) -> str:
+    return _one_of("fault", text, get_args(FaultName))
+
+
+def _one_of(what: str, text: str, known: tuple[str, ...]) -> str:
     if text not in known:
         near = nearest(text, known)
         help_ = f"did you mean {near!r}?" if near else f"known: {', '.join(known)}"
-        raise argparse.ArgumentTypeError(f"unknown mutant {text!r}; {help_}")
+        raise argparse.ArgumentTypeError(f"unknown {what} {text!r}; {help_}")
     return text
 
 

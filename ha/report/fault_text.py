@@ -25,7 +25,7 @@ _VICTIM_STATES: Mapping[str, str] = {
     "disk-error": "unable to write to disk",
     "slow-disk": "on a slow disk",
     "bit-flip": "on a corrupt disk",
-    "wipe-disk": "without its data",
+    "wipe-disk": "wiped",
     "torn-write": "on a failing disk",
     "clock-offset": "on a wrong clock",
     "clock-rate": "on a wrong clock",
