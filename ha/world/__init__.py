@@ -337,6 +337,8 @@ class SystemInfo(msgspec.Struct, frozen=True):
     """Changes when the kernel starts."""
     cpus: int
     memory_bytes: int
+    storage_bytes: int = 100 * 2**30
+    """The size of the file system with the node's directory."""
 
 
 class Host(Protocol):

@@ -53,7 +53,7 @@ class PodInfo:
     owner: str
     labels: Mapping[str, str]
     extended: Counter[str]
-    """Requests for resources such as ``nvidia.com/gpu``."""
+    """Requests for ``ephemeral-storage``, and for resources such as ``nvidia.com/gpu``."""
     host_ports: tuple[tuple[str, int, str], ...]
     """Protocol, number and IP address. An empty address means all addresses of the node."""
     requests: Resources
@@ -272,7 +272,8 @@ def _host_ports(spec: Object) -> tuple[tuple[str, int, str], ...]:
 
 
 def _extended(resources: Object) -> Counter[str]:
-    return Counter({name: int(_quantity(resources, name)) for name in resources if "/" in name})
+    names = [name for name in resources if "/" in name or name == "ephemeral-storage"]
+    return Counter({name: int(_quantity(resources, name)) for name in names})
 
 
 def _taints(node: Object) -> list[Object]:

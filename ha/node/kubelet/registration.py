@@ -137,6 +137,7 @@ class NodeRegistration:
         resources = {
             **{name: amount for name, amount in capacity.items() if "/" in name},  # advertised by an administrator
             "cpu": canonical_quantity(config.cpu or str(system.cpus)),
+            "ephemeral-storage": canonical_quantity(f"{system.storage_bytes // 1024}Ki"),
             "memory": canonical_quantity(f"{system.memory_bytes // 1024}Ki"),
             "pods": str(config.max_pods),
         }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import platform
+import shutil
 import uuid
 from functools import cache
 from pathlib import Path
@@ -38,4 +39,5 @@ def read_system_info(node: str) -> SystemInfo:
         boot_id=uuid.UUID(boot_id),
         cpus=os.cpu_count() or 1,
         memory_bytes=os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
+        storage_bytes=shutil.disk_usage(".").total,  # the processes of nodes start in the directory of the run
     )

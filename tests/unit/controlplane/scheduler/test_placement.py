@@ -2,7 +2,7 @@ from random import Random
 
 import pytest
 
-from ha.controlplane.scheduler.cache import NodeInfo, PodInfo, Resources
+from ha.controlplane.scheduler.cache import NodeInfo, PodInfo, Resources, _extended
 from ha.controlplane.scheduler.placement import Unschedulable, place
 from ha.kube.node_affinity import PREFERRED, REQUIRED
 
@@ -50,6 +50,14 @@ def zones(*specs: dict) -> str:
 )
 def test_rules_decide_the_zones_of_four_replicas(spec: dict, expected: str) -> None:
     assert zones(*[spec] * 4) == expected
+
+
+@pytest.mark.parametrize(("size", "fits"), [("10Gi", True), ("11Gi", False)])
+def test_a_pod_needs_its_ephemeral_storage(size: str, *, fits: bool) -> None:
+    node = NodeInfo("n", max_pods=1, exists=True, extended=_extended({"ephemeral-storage": "10Gi"}))
+    spec = {"containers": [{"resources": {"requests": {"ephemeral-storage": size}}}]}
+    pod = PodInfo.of({"metadata": {"name": "a", "uid": "u"}, "spec": spec})
+    assert (place(pod, [node], Random(1)) == "n") == fits
 
 
 def test_anti_affinity_keeps_later_pods_away() -> None:

@@ -41,6 +41,7 @@ async def test_node_reports_its_system_and_images(cluster: Cluster) -> None:
     await trio.sleep(1)
     status, system = cluster.api.get(NODE, "n1")["status"], cluster.world.host("n1").system
     assert (status["capacity"]["cpu"], status["capacity"]["memory"]) == ("8", "16Gi")
+    assert status["capacity"]["ephemeral-storage"] == status["allocatable"]["ephemeral-storage"] == "100Gi"
     assert {image["names"][0] for image in status["images"]} > {"a:1", "b:1", "nginx"}
     info = status["nodeInfo"]
     assert all(info.values())

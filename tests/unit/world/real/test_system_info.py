@@ -13,6 +13,7 @@ def test_system_info_describes_this_machine() -> None:
     total_kib = next(line for line in Path("/proc/meminfo").read_text().splitlines() if line.startswith("MemTotal"))
     assert info.memory_bytes == int(total_kib.split()[1]) * 1024
     assert info.cpus == os.cpu_count()
+    assert info.storage_bytes == os.statvfs(".").f_blocks * os.statvfs(".").f_frsize
 
 
 def test_every_node_has_its_own_lasting_identity() -> None:
