@@ -10,7 +10,7 @@ from ha.history.result import DegradedWindow, NodeRecord, Window
 from ha.live.availability import Group
 from ha.live.observations import Observations
 from ha.live.story import Entry, victim_name
-from ha.report.finding import victim_state
+from ha.report.fault_text import victim_state
 from ha.report.lanes import degraded_requests
 from ha.report.observed import LOAD_BALANCER
 from ha.report.progress import PHASES

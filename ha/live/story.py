@@ -20,7 +20,7 @@ from ha.history import (
     ReadyChange,
 )
 from ha.history.result import DegradedWindow, FaultRecord, Restart, Window
-from ha.report.finding import victim_state
+from ha.report.fault_text import victim_state
 from ha.report.lanes import holder_node
 from ha.report.text import GROUPS, capitalized, degradation, enumeration, restarts, seconds
 

@@ -17,7 +17,7 @@ from ha.live.guide import explain, tour
 from ha.live.observations import HISTORY_S, Observations
 from ha.live.snapshot import api_server_state, health
 from ha.live.story import Entry
-from ha.report.finding import victim_state
+from ha.report.fault_text import victim_state
 from ha.report.lanes import (
     Lane,
     Segment,

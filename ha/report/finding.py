@@ -16,10 +16,8 @@ from ha.check.summary import split_by_group
 from ha.history import BackendChange, ComponentExit, MemberSample, NodeCondition, Operation
 from ha.history.result import DegradedWindow, FaultRecord, Result, Run, Window
 from ha.report import text
-from ha.report.fault_text import describe, leader_node, victim_state
+from ha.report.fault_text import describe
 from ha.spec import Checker
-
-__all__ = ["finding", "leader_node", "partial_outage", "unexplained_outages", "victim_state"]
 
 _LIMITS = ("availability", "recovery", "liveness")
 """The checkers of limits on time."""

@@ -15,7 +15,7 @@ from functools import lru_cache
 import msgspec
 
 from ha.history.result import NodeRecord, Run
-from ha.report.finding import leader_node
+from ha.report.fault_text import leader_node
 from ha.report.markup import Markup, el, fragment
 from ha.report.text import load_balancer, plural
 

@@ -11,21 +11,16 @@ from ha.spec.benchmarks import (
     SimulationSpeed,
     StoreThroughput,
 )
+from ha.spec.expect import Bound, Conviction, DegradationBounds, Expect, OperationBounds, PercentBound
 from ha.spec.model import (
-    Bound,
     Branch,
-    Conviction,
-    DegradationBounds,
     Etcd,
-    Expect,
     Experiment,
     Fault,
     Liveness,
     LoadBalancer,
     LogLine,
     NodeGroup,
-    OperationBounds,
-    PercentBound,
     Scenario,
     Target,
     Topology,

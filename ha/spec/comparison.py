@@ -10,8 +10,9 @@ from msgspec import Meta, field
 
 from ha.spec import rules
 from ha.spec.benchmarks import TIMINGS, Benchmark, below
+from ha.spec.expect import Expect
 from ha.spec.faults import INSTANT
-from ha.spec.model import Expect, Experiment, Scenario, Topology, Workload
+from ha.spec.model import Experiment, Scenario, Topology, Workload
 from ha.spec.override import fit_timings, override_topology, scale_times
 from ha.spec.problems import Problems, Report, report_duplicates
 from ha.spec.timings import Timings, nearest_preset, time_factor

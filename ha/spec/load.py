@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, TypeAlias, TypeVar
+from typing import TypeVar
 
 import msgspec
 
@@ -21,6 +21,7 @@ from ha.spec import parse, rules
 from ha.spec.benchmarks import Benchmark
 from ha.spec.catalogue import resolve
 from ha.spec.convert import convert
+from ha.spec.document import Document, Part, Spec
 from ha.spec.foreign import own_document
 from ha.spec.limits import check_benchmark, check_totals
 from ha.spec.measures import MEASURES
@@ -29,7 +30,6 @@ from ha.spec.override import fit_timings, override_topology
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
 from ha.spec.vocabulary import Engine, LoadBalancerEngine, TimingsName, TimingsPreset, WorldName
 
-Spec: TypeAlias = Topology | Experiment | Scenario | Benchmark
 S = TypeVar("S", Topology, Experiment)
 
 API_VERSION = parse.API_VERSION
@@ -42,41 +42,6 @@ _KINDS: Mapping[str, type[Spec]] = {
 _HEADER = ("apiVersion", "kind")
 _OWN_TOPOLOGY = "(the topology of the scenario)"
 """The `topologies` of an experiment that a Scenario contains without any."""
-
-
-@dataclass(frozen=True, slots=True)
-class Document:
-    """A valid file. `lines`: the line of each field. `references`: the files that its fields refer to."""
-
-    path: Path
-    spec: Spec
-    lines: Mapping[str, int]
-    references: Mapping[str, Document]
-    inline_experiment: Experiment | None = None
-    """The experiment in a Scenario, with its times as they are written."""
-
-    def part(self, field: str) -> Part:
-        """Return where the topology or the experiment of a Scenario is written."""
-        return Part(self.references[field]) if field in self.references else Part(self, field)
-
-
-class Part(NamedTuple):
-    """A topology or an experiment: a whole file, or one field of a Scenario."""
-
-    document: Document
-    field: str = ROOT
-
-    @property
-    def spec(self) -> object:
-        spec = self.document.spec
-        if self.field == "experiment":
-            return self.document.inline_experiment
-        return spec if self.field == ROOT else getattr(spec, self.field)
-
-    def problems(self) -> tuple[Problems, Report]:
-        """Return an empty collection of problems, and a `Report` that adds problems of this part to it."""
-        problems = Problems(str(self.document.path), self.document.lines)
-        return problems, problems.within(self.field)
 
 
 @dataclass(frozen=True, slots=True)

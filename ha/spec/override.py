@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from ha.spec.model import Bound, Experiment, Fault, OperationBounds, Scenario, Topology
+from ha.spec.expect import Bound, OperationBounds
+from ha.spec.model import Experiment, Fault, Scenario, Topology
 from ha.spec.timings import PRESETS, nearest_preset, time_factor
 from ha.spec.vocabulary import Engine, LoadBalancerEngine, TimingsPreset, WorldName
 

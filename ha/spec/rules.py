@@ -13,7 +13,8 @@ from itertools import pairwise
 
 from ha.spec import faults
 from ha.spec.durations import format_duration
-from ha.spec.model import Bound, Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
+from ha.spec.expect import Bound
+from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import ROLES, Phase, Role, SafetyChecker

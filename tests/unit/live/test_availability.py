@@ -191,7 +191,7 @@ def test_time_without_requests_is_unknown() -> None:
 
 
 @pytest.mark.parametrize(("success_s", "outage", "is_reported"), [(5, Window(2, 5), True), (9, Window(2, 3), False)])
-def test_requests_succeed_again_only_with_a_success(success_s: int, outage: Window, is_reported: bool) -> None:
+def test_requests_succeed_again_only_with_a_success(success_s: int, outage: Window, *, is_reported: bool) -> None:
     """No write is due after the failures. A short pause belongs to the outage, and a long one is unknown."""
     clients = Availability(is_sparse=True)
     for operation in (write(1.0, 1.01), write(2.0, 2.5, "fail"), write(2.5, 3.0, "fail", client=1)):

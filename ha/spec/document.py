@@ -1,0 +1,49 @@
+"""A valid file with the lines of its fields, so that later problems still point into it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple, TypeAlias
+
+from ha.spec.benchmarks import Benchmark
+from ha.spec.model import Experiment, Scenario, Topology
+from ha.spec.problems import ROOT, Problems, Report
+
+Spec: TypeAlias = Topology | Experiment | Scenario | Benchmark
+
+
+@dataclass(frozen=True, slots=True)
+class Document:
+    """A valid file. `lines`: the line of each field. `references`: the files that its fields refer to."""
+
+    path: Path
+    spec: Spec
+    lines: Mapping[str, int]
+    references: Mapping[str, Document]
+    inline_experiment: Experiment | None = None
+    """The experiment in a Scenario, with its times as they are written."""
+
+    def part(self, field: str) -> Part:
+        """Return where the topology or the experiment of a Scenario is written."""
+        return Part(self.references[field]) if field in self.references else Part(self, field)
+
+
+class Part(NamedTuple):
+    """A topology or an experiment: a whole file, or one field of a Scenario."""
+
+    document: Document
+    field: str = ROOT
+
+    @property
+    def spec(self) -> object:
+        spec = self.document.spec
+        if self.field == "experiment":
+            return self.document.inline_experiment
+        return spec if self.field == ROOT else getattr(spec, self.field)
+
+    def problems(self) -> tuple[Problems, Report]:
+        """Return an empty collection of problems, and a `Report` that adds problems of this part to it."""
+        problems = Problems(str(self.document.path), self.document.lines)
+        return problems, problems.within(self.field)
