@@ -48,6 +48,7 @@ nav:
       - Files: reference/files.md
       - Faults: reference/faults.md
       - Catalogue: reference/catalogue.md
+      - Histories: reference/histories.md
       - Results and exit codes: reference/results.md
       - Planted bugs: reference/mutants.md
   - Explanation:

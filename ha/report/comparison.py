@@ -87,9 +87,12 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def degradation(self) -> str:
-        """The longest degradation of all full rounds: ``33 % of writes failed for 40.0 s``. Empty without one."""
+        """The longest degradation of all full rounds: ``33 % of writes failed for 40.0 s``. Empty without one.
+
+        An outage until repair hides it, because the degradation then describes only the seconds around that outage.
+        """
         window = self.longest_degradation
-        return "" if window is None else text.degradation(self.group, window)
+        return "" if window is None or self.until_repair else text.degradation(self.group, window)
 
     @property
     def spread(self) -> str:
