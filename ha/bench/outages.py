@@ -1,8 +1,8 @@
 """Compute the outages that one failure causes in a comparison. Times count from the first fault.
 
 An outage that ends with its fault has two explanations: the cluster needed the repair, or its takeover was still under
-way. Only a fault that outlasts the takeover separates them. After a shorter fault, and at the end of a short round, the
-outage is reported as a lower bound.
+way. Only a fault that outlasts the takeover separates them. After a shorter fault, the outage is reported as a lower
+bound. So it is in an inconclusive run: a short round ends before the repair, and a busy machine delays the takeover.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def with_outages(
         sent = [one for one in operations if group_of(one) == group and one.invoked_s >= zero_s]
         needed_s = takeover_s(topology.timings, group, pods_lost=pods_lost)
         outlasts = unfinished_s[group] >= needed_s or (needs_repair and unfinished_s[group] > 0)
-        until_repair = outlasts and not run.is_short
+        until_repair = outlasts and run.verdict != "inconclusive"
         longest_s = max((window.length_s for window in windows), default=0.0)
         is_cut_off = found[group].open_ended and bool(windows) and windows[-1].length_s == longest_s
         at_least_s = longest_s if is_cut_off else unfinished_s[group]

@@ -115,6 +115,7 @@ def _evidence(name: str, result: ComparisonResult) -> list[str]:
         f"Data: [JSON]({folder}/{comparison.RESULT}), [CSV]({folder}/{comparison.TABLE}).",
         f"Full rounds, with all clients and checkers: {full} of {result.rounds}.",
         provenance(result),
+        *comparison.problems(result),
         "",
         "```sh",
         f"uv run {result.repeat}   # {text.long_time(result.duration_s)}",

@@ -217,7 +217,7 @@ def _exception(result: ComparisonResult, small: ComparedTopology, large: Compare
         title[0].lower() + title[1:] for title, (own, other) in costs.items() if own.until_repair and other.survives
     ]
     if not titles and any(own.is_undecided and own.outages and not other.until_repair for own, other in costs.values()):
-        return f"Some faults were too short to show whether {small.name} needs a repair."
+        return f"Some runs were too short or too busy to show whether {small.name} needs a repair."
     if not titles:
         return f"No measured failure justifies the additional machines of {large.name}."
     return (

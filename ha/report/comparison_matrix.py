@@ -135,7 +135,7 @@ def other_groups(result: ComparisonResult) -> Markup | None:
     ]
     head = el("thead", el("tr", el("th", "Failure", scope="col", rowspan=2), *first), el("tr", *second))
     legend = (
-        "✗: down until repair. A time: the median outage. ≥: the fault was too short to show the end. "
+        "✗: down until repair. A time: the median outage. ≥: a lower bound; a repair may not be needed. "
         "A share: requests that failed or were slow. Empty: neither was observed."
     )
     if "rollout" in groups:

@@ -7,7 +7,7 @@ import pytest
 from ha.bench.outages import with_outages
 from ha.history import Operation, OperationType
 from ha.history.comparison import FailureRun, GroupOutage
-from ha.history.result import FaultRecord, Window
+from ha.history.result import FaultRecord, Verdict, Window
 from ha.spec.load import load_topology
 
 TOPOLOGY = load_topology("external-3", timings="fast")
@@ -34,10 +34,15 @@ def requests(type_: OperationType, down: Window | None = None) -> list[Operation
 
 
 def measure(
-    operations: Sequence[Operation], for_s: float | None, *, fault: str = "kill", is_short: bool = False
+    operations: Sequence[Operation],
+    for_s: float | None,
+    *,
+    fault: str = "kill",
+    verdict: Verdict = "pass",
+    is_short: bool = False,
 ) -> dict[str, GroupOutage]:
     """The outages of a fault that begins at 1 s."""
-    run = FailureRun(round=0, topology="t", experiment="e", seed=1, verdict="pass", reason="", is_short=is_short)
+    run = FailureRun(round=0, topology="t", experiment="e", seed=1, verdict=verdict, reason="", is_short=is_short)
     record = FaultRecord(
         index=0,
         fault=fault,
@@ -79,9 +84,14 @@ def test_no_takeover_is_under_way_without_writes() -> None:
 
 
 def test_end_of_a_short_round_is_not_a_repair() -> None:
-    found = measure(requests("create", Window(1.0, 20.0)), 19.0, is_short=True)["write"]
+    found = measure(requests("create", Window(1.0, 20.0)), 19.0, verdict="inconclusive", is_short=True)["write"]
     assert (found.until_repair, found.degraded) == (False, None)
     assert found.at_least_s == pytest.approx(19.0)
+
+
+def test_busy_machine_shows_no_outage_until_repair() -> None:
+    found = measure(requests("create", Window(1.0, 6.3)), 5.0, verdict="inconclusive")["write"]
+    assert (found.until_repair, found.at_least_s) == (False, 5.0)
 
 
 def test_restart_has_no_repair() -> None:
