@@ -180,7 +180,7 @@ def _machines_hit(found: Sequence[FailureRun]) -> str:
 def _outages(group: str, found: Sequence[FailureRun], span: Span) -> Lane:
     """A thin line, with a layer for the outages and degradations of each round."""
     measured = [(run, run.outages[group]) for run in found if group in run.outages]
-    line = [Segment(start_s=0.0, end_s=span.end_s, state="good", title="served")] if measured else []
+    line = [Segment(start_s=0.0, end_s=span.end_s, state="good", title="no outage observed")] if measured else []
     bars = [
         Segment(
             start_s=max(0.0, window.start_s),
