@@ -5,7 +5,8 @@ which leaves `search` little to choose. A state is the revision, all keys, and t
 an old revision is compared with the state when the search reaches that revision.
 
 A file may hold only some clients. Then a revision without a recorded writer proves nothing. `_contradiction` finds
-what is wrong whatever the other clients did. A failed search is a violation only if no writer can be missing.
+what is wrong whatever the other clients did. A failed search is a violation only if no writer can be missing, or if
+the history is a whole directory in which none seems to be.
 
 Grants, compactions and defragmentations change no key and are not checked. Leases do not expire: the tests grant them
 for hours.
@@ -14,7 +15,7 @@ for hours.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import accumulate
@@ -49,7 +50,8 @@ def check(records: Sequence[Record], *, is_report: bool, budget: int) -> tuple[L
     store = _Store([one for one in records if one.request.type in ("range", "txn", "leaseRevoke")], is_report=is_report)
     method, violation, notes = "by etcd's model", _contradiction(store), []
     if violation is None:
-        result = search(store.steps(), (1, frozenset(), frozenset()), budget=budget)
+        unknown = len(store.records) - len(store.acknowledged)  # each configuration tries all of them
+        result = search(store.steps(), (1, frozenset(), frozenset()), budget=budget // (1 + unknown // 4))
         method += f" ({result.visited:,} configurations)"
         if result.limit is not None:
             return gave_up(result.limit, result.visited, ["the store"], method), []
@@ -82,6 +84,16 @@ class _Store:
         for one in self.acknowledged:
             if one.request.range.revision > 0:
                 self.old_reads[one.request.range.revision].append(one)
+        self._puts = Counter(put for one in self.records for put in _puts(one))
+        self._seen: dict[int, set[tuple[str, str]]] = defaultdict(set)
+        """By unclaimed revision: the keys and values that reads found with it."""
+        for one in self.acknowledged:
+            for action, result in zip(one.actions, one.results, strict=False):
+                for kv in () if action.range.keys_only else result.kvs:
+                    if kv.mod_revision not in self.writers:
+                        self._seen[kv.mod_revision].add((kv.key, kv.value.text))
+        self._seen_at = {put: revision for revision, puts in self._seen.items() for put in puts if self._puts[put] == 1}
+        """The revision of each put that is unique and was observed."""
         self._last = max((one.response.revision for one in self.acknowledged), default=1)
         self.unclaimed = self._last - 1 - sum(revision > 1 for revision in self.claimed)
         """The number of revisions that no acknowledged transaction created."""
@@ -94,7 +106,7 @@ class _Store:
         steps: list[Step[_State]] = []
         for one in self.records:
             if not one.is_acknowledged:
-                steps.append(Step(one.call_ns, inf, partial(self._apply_unknown, one)))
+                steps.append(Step(one.call_ns, inf, partial(self._apply_unknown, one, _puts(one))))
             elif _changes(one) or _is_revoke(one):
                 steps.append(Step(one.call_ns, one.return_ns, partial(self._apply, one)))
             else:
@@ -104,13 +116,8 @@ class _Store:
 
     def lacks_writers(self) -> bool:
         """Whether the records have too few writes for the unclaimed revisions, or none of a value seen there."""
-        txns = [one.request.txn for one in self.records]
-        puts = [action.put for txn in txns for action in (*txn.operations_on_success, *txn.operations_on_failure)]
-        written = {(put.key, put.value.text) for put in puts}
-        seen = [kv for one in self.acknowledged for result in one.results for kv in result.kvs]
-        return self.unclaimed > self._possible_writers or any(
-            kv.mod_revision not in self.writers and (kv.key, kv.value.text) not in written for kv in seen
-        )
+        is_unexplained = any(put not in self._puts for puts in self._seen.values() for put in puts)
+        return is_unexplained or self.unclaimed > self._possible_writers
 
     def _can_read(self, record: Record, state: _State) -> bool:
         return state[0] == record.response.revision and any(self._apply(record, state))
@@ -125,8 +132,14 @@ class _Store:
                 if after[0] == target and matches and has_lease and self._explains_old_reads(state, after):
                     yield after
 
-    def _apply_unknown(self, record: Record, state: _State) -> Iterable[_State]:
-        if state[0] + 1 in self.writers or state[0] >= self._last:
+    def _apply_unknown(self, record: Record, puts: set[tuple[str, str]], state: _State) -> Iterable[_State]:
+        revision = state[0] + 1
+        if revision in self.writers or revision > self._last or not puts.issuperset(self._seen.get(revision, ())):
+            return ()
+        if (
+            any(self._seen_at.get(put, revision) != revision for put in puts)
+            and not record.request.txn.operations_on_failure
+        ):
             return ()
         after, _, _ = _execute(record, state)
         return (after,) if after[0] > state[0] and self._explains_old_reads(state, after) else ()
@@ -217,6 +230,12 @@ def _may_write(record: Record) -> bool:
     return _is_revoke(record) or any(action.type != "range-operation" for action in actions)
 
 
+def _puts(record: Record) -> set[tuple[str, str]]:
+    """The keys and values that either branch of a transaction writes."""
+    actions = (*record.request.txn.operations_on_success, *record.request.txn.operations_on_failure)
+    return {(action.put.key, action.put.value.text) for action in actions if action.type == "put-operation"}
+
+
 def _changes(record: Record) -> dict[str, str | None]:
     """The values that an acknowledged transaction wrote, by key. None: it deleted the key."""
     changes: dict[str, str | None] = {}
@@ -261,7 +280,8 @@ def _wrong_read(read: Record, writes: Mapping[str, list[int]], store: _Store) ->
         at = request.revision if request.revision > 0 else read.response.revision
         if any(kv.mod_revision > at for kv in result.kvs):
             return f"a read at revision {at} found a later version", [read]
-        for key in found.keys() if request.end else [request.start]:
+        keys = filter(request.contains, writes) if request.end else [request.start]
+        for key in found if 0 < request.limit <= len(found) else keys:
             count = bisect_right(writes.get(key, []), at)
             if not count:
                 continue

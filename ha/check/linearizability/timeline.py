@@ -213,7 +213,7 @@ class Timeline(Generic[S]):
         bits: dict[int, int] = {}
         self.nodes: list[Node[S] | None] = []
         for at, (_, is_return, index) in enumerate(events):
-            step, classes = steps[index], unknown.classes_at(at)
+            step, classes = steps[index], unknown.classes_at(at) if unknown.count else ()
             if is_return:
                 bit = bits.pop(index)
                 self.nodes.append(Node(bit, index, None, self._reads, self._moves, self._register_steps, classes))

@@ -60,8 +60,7 @@ def _read_exact(data: bytes, progress: ReadProgress) -> History:
     _check(columns, file.number)
     if _has_revisions(columns):
         return History(columns=columns, store=store, unit="s", torn=torn)
-    calls = [to_call(columns.operation(row)) for row in range(len(columns))]
-    return _by_value(calls, History(store=store, unit="s", torn=torn))
+    return _by_value(file.calls, History(store=store, unit="s", torn=torn))
 
 
 def _read_lenient(text: str, progress: ReadProgress) -> History:
@@ -97,6 +96,8 @@ class _File:
     def __init__(self, data: bytes) -> None:
         self._data = data
         self._starts = array("q")
+        self.calls: list[Call | None] = []
+        """The rows as calls, if none has a revision."""
 
     def read(self, progress: ReadProgress) -> tuple[Rows, list[Operation]]:
         """The operations on objects as rows, and those on the store."""
@@ -119,6 +120,8 @@ class _File:
                         store.append(operation)
                 operations = list(compress(operations, is_object))
                 starts = starts[is_object]
+            if len(self.calls) == len(rows) and not any(o.revision for o in operations):
+                self.calls += map(to_call, operations)
             rows.extend(operations)
             self._starts.frombytes(starts.tobytes())
             position, number = end, number + len(lines)

@@ -20,9 +20,8 @@ from ha.history.formats.texts import Symbol
 _ALLOWED = "a map with process, type (invoke, ok, fail or info), f and value, and optionally key"
 _KINDS = ("invoke", "ok", "fail", "info")
 _FIELDS = frozenset({"process", "type", "f", "value", "key", "index", "time", "error", "exception", "node"})
-_JSON = r'[\s\[]*\{\s*"'
 _EDN = r"(?:\s|;[^\n]*\n|[\[(]|#_)*(?:(?:#[\w./-]+\s*)?\{[\s,]*(?:[:;]|$)|[\])]\s*$)"
-_STRING = r'"((?:[^"\\\n]|\\.)*)"'
+_STRING = r'"([^"\\]*(?:\\.[^"\\]*)*)"'
 _KV_LINE = (
     rf"\{{:process (\d+), :type :(invoke|ok|fail|info), :f :(get|put|append), :key {_STRING}, "
     rf":value (?:nil|{_STRING})\}}\r?"
@@ -36,13 +35,17 @@ def is_log(data: bytes) -> bool:
 
 def _matches(head: bytes) -> bool:
     text = head.decode("utf-8", "replace")
-    if text.startswith(("{", "[")) and re.match(_JSON, text):
+    if _is_json(text):
         return '"f"' in text and '"process"' in text and '"invoked_s"' not in text
     return _is_edn(text)
 
 
+def _is_json(text: str) -> bool:
+    return re.match(r'[\s\[]*\{\s*"', text) is not None
+
+
 def _is_edn(text: str) -> bool:
-    return text[:100].lstrip()[:1] in "{[(;#" and re.match(_EDN, text) is not None
+    return text.startswith("{:") or (text[:100].lstrip()[:1] in "{[(;#" and re.match(_EDN, text) is not None)
 
 
 def _is_kv(head: bytes) -> bool:
@@ -64,7 +67,7 @@ def _read(data: bytes, source: str, progress: ReadProgress, *, independent: bool
 
 def _entries(text: str) -> tuple[list[Entry], History]:
     """The entries of a file, and an empty history with what else was found."""
-    if re.match(_JSON, text):
+    if _is_json(text):
         from ha.history.formats.json_objects import JsonObjects  # noqa: PLC0415  (only this notation needs it)
 
         objects = JsonObjects(text, _ALLOWED)
@@ -84,8 +87,6 @@ def _entries(text: str) -> tuple[list[Entry], History]:
 
 def _kv_entries(text: str) -> list[Entry]:
     """The entries if every line has Porcupine's exact layout, which one pattern reads faster than `edn` does."""
-    from ha.history.formats.edn import unescape  # noqa: PLC0415  (our own histories do not need it)
-
     entries: list[Entry] = []
     pattern = re.compile(_KV_LINE)
     for number, line in enumerate(text.rstrip().split("\n"), start=1):
@@ -93,7 +94,11 @@ def _kv_entries(text: str) -> list[Entry]:
         if found is None:
             return []
         process, kind, function, key, value = found.groups()
-        entries.append((number, process, kind, function, unescape(key), value and unescape(value)))
+        if "\\" in line:
+            from ha.history.formats.edn import unescape  # noqa: PLC0415  (few files need it)
+
+            key, value = unescape(key), value and unescape(value)
+        entries.append((number, process, kind, function, key, value))
     return entries
 
 

@@ -40,8 +40,9 @@ class Log:
         self._values: dict[str, object] = {}
         self._free_text = True
         """Whether the entry before the current line may continue in it."""
-        self._is_log = self._analysing = False
-        self._last_operation: re.Match[str] | None = None
+        self._analysing = False
+        self._head = ""
+        """What precedes the process in the line of the last operation."""
         for number, line in enumerate(self._lines[:-1], start=1):
             self._read_line(number, line.rstrip())
         try:
@@ -55,21 +56,14 @@ class Log:
             raise LineError(number, "first line of a log without any operation", _ALLOWED)
 
     def _read_line(self, number: int, line: str) -> None:
-        bare = _OPERATION.match(line.lstrip())
-        found = bare or _LOGGED.search(line)
-        if found is None or (not found[1].isdigit() and "nemesis" not in found[1] and ":f " in line):
-            if line:
-                self._skip(number, line)
+        found = _OPERATION.match(line, len(self._head)) if self._head and line.startswith(self._head) else None
+        found = found or self._find_operation(number, line)
+        if found is None:
             return
-        if bare and self._analysing:
-            return
-        self._is_log = self._is_log or not bare
         process, kind, function, rest = found.groups()
         if process == ":nemesis":
             self._free_text = True
             return
-        if not bare and ":" in line[: found.start()].partition("jepsen.")[2] and _resembles(line[: found.start()]):
-            raise LineError(number, "two operations in one line", _ALLOWED)
         self._free_text = kind in ("fail", "info")  # an error may have several lines
         if not self._free_text:
             value = self._values[rest] if rest in self._values else self._value(number, rest)
@@ -77,11 +71,28 @@ class Log:
             raise LineError(number, "two operations in one line", _ALLOWED)
         else:
             value = MISSING
-        self._last_operation = found
         self.entries.append((number, process.lstrip(":"), kind, function, None, value))
+
+    def _find_operation(self, number: int, line: str) -> re.Match[str] | None:
+        bare = _OPERATION.match(line.lstrip())
+        found = bare or _LOGGED.search(line)
+        if found is None or (not found[1].isdigit() and "nemesis" not in found[1] and ":f " in line):
+            if line:
+                self._skip(number, line)
+            return None
+        if bare:
+            return None if self._analysing else bare
+        head = line[: found.start(1)]
+        if "\t:" in head or " :" in head:
+            self._skip(number, head)  # a lost line break must not hide an operation
+        if found[1] != ":nemesis":
+            self._head = head
+        return found
 
     def _value(self, number: int, rest: str) -> object:
         """Parse a value. It continues in the indented lines that follow, if its brackets are open."""
+        if rest.isascii() and rest.isdigit() and len(rest) < 20:
+            return int(rest)
         text, _, error = rest.partition("\t")
         if error and (_resembles(error) or error.strip().isdigit()):
             raise LineError(number, "invalid text after the value", _ALLOWED)
@@ -111,7 +122,7 @@ class Log:
         if re.search(_OPERATION_LOGGER, line) or (_resembles(line) and (is_entry or not self._analysing)):
             raise LineError(number, "invalid operation", _ALLOWED)
         if not (is_entry or self._free_text or re.match(_CONSOLE, line)) or (
-            not self._is_log and self.entries and not is_entry and re.match(r"\s*\d+\s", line)
+            not self._head and self.entries and not is_entry and re.match(r"\s*\d+\s", line)
         ):
             raise LineError(number, "not a line of Jepsen", _ALLOWED)
         if self.entries and "Running test" in line:
@@ -123,8 +134,7 @@ class Log:
 
     def _is_cut_off(self, line: str) -> bool:
         """Whether a line is the beginning of one like the last operation, up to its value."""
-        last = self._last_operation
-        head, line = (re.sub(r"\d+", "0", text) for text in (last.string[: last.start(1)] if last else "", line))
+        head, line = (re.sub(r"\d+", "0", text) for text in (self._head, line))
         if not line.strip() or not line.startswith(head):
             return bool(line.strip()) and head.startswith(line)
         found = re.fullmatch(_BEGINNING, line[len(head) :].lstrip() or "0")

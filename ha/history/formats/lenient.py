@@ -78,7 +78,7 @@ class _Converter:
     def convert(self, fields: dict[str, Any]) -> tuple[Operation, Call | None]:
         """Raises ValueError."""
         extra = fields.keys() - _FIELDS
-        known = {name: value for name, value in fields.items() if name in _FIELDS}
+        known: dict[str, Any] = {name: _whole(value) for name, value in fields.items() if name in _FIELDS}
         self._check_extra(extra, known)
         by_value = known.get("type") == "cas" and "expected" in known and self._is_value(known, extra)
         expected = self._values(known.pop("expected")) if by_value else None
@@ -88,7 +88,8 @@ class _Converter:
             known["key"] = self._keys(known["key"])
         known["value"] = self._values(known.get("value"))
         known["error"] = None  # of any type, and no evidence
-        known.setdefault("workload", "")
+        if known.get("workload") is None:
+            known["workload"] = ""
         if isinstance(known.get("client"), str):
             known["workload"], known["client"] = f"{known['workload']} {known['client']}".lstrip(), NAMED
         if isinstance(known["workload"], str):
@@ -135,6 +136,11 @@ class _Converter:
         if self._has_revisions and isinstance(expected, str) and expected.isdigit() and expected not in self._strings:
             raise ValueError(f'"expected" is {render(expected)}, which is no value here; a revision has no quotes')
         return True
+
+
+def _whole(value: object) -> object:
+    """Some languages write every number with a point."""
+    return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 1 << 53 else value
 
 
 @lru_cache(maxsize=1024)

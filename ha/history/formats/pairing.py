@@ -11,7 +11,8 @@ pairs too, so the whole history decides: see `_has_independent_keys`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import count
+from operator import itemgetter, lt
 from typing import Final, TypeAlias, TypeGuard
 
 from ha.history.calls import Call, CallType
@@ -40,19 +41,21 @@ _Request: TypeAlias = tuple[str | None, str | None, str | None]
 def pair(entries: Sequence[Entry], *, independent: bool | None) -> History:
     """Raises LineError. `independent`: whether values are ``[key value]``; None: detect it."""
     assumptions: list[str] = []
+    keyed = any(key is not None for key in map(itemgetter(4), entries))
     if independent is None:
-        independent, assumptions = _has_independent_keys(entries)
-    by_line = all(earlier[0] < later[0] for earlier, later in pairwise(entries))
-    pairing = _Pairing(independent=independent, keyed=any(entry[4] is not None for entry in entries))
-    for position, entry in enumerate(entries, start=1):
+        independent, assumptions = (False, []) if keyed else _has_independent_keys(entries)
+    lines = list(map(itemgetter(0), entries))
+    by_line = all(map(lt, lines, lines[1:]))
+    pairing = _Pairing(independent=independent, keyed=keyed)
+    for entry, time in zip(entries, lines if by_line else count(1), strict=False):
         try:
-            pairing.add(entry, entry[0] if by_line else position)
+            pairing.add(entry, time)
         except LineError:
             raise
         except ValueError as error:
             raise LineError(entry[0], str(error), _VALUES) from error
     calls = pairing.finish()
-    is_text = any(entry[3] in ("get", "put", "append") for entry in entries)
+    is_text = not {"get", "put", "append"}.isdisjoint(map(itemgetter(3), entries))
     finds_nil = is_text and any(call.value is None and call.outcome == "ok" for call in calls)
     return History(
         calls=calls,
@@ -69,8 +72,8 @@ class _Pairing:
         self._independent, self._keyed = independent, keyed
         self._keys, self._values = Texts(), Texts()
         self._calls: list[Call | None] = []
-        self._open: dict[str, tuple[int, int, float, CallType, _Request]] = {}
-        """By process: index, line, time, type and request of its current call."""
+        self._open: dict[str, tuple[int, Entry, float, CallType, _Request]] = {}
+        """By process: index, invocation, time, type and request of its current call."""
 
     def add(self, entry: Entry, time: float) -> None:
         line, process, kind, function, key, value = entry
@@ -80,25 +83,25 @@ class _Pairing:
         current = self._open.pop(process, None)
         if kind == "invoke":
             if current is not None:
-                raise LineError(line, f"process {process} still has the operation of line {current[1]}", _SEQUENTIAL)
+                raise LineError(line, f"process {process} still has the operation of line {current[1][0]}", _SEQUENTIAL)
             request = self._request(function, key, value, has_value=type_ != "read")
-            self._open[process] = len(self._calls), line, time, type_, request
+            self._open[process] = len(self._calls), entry, time, type_, request
             self._calls.append(None)
             return
         if current is None:
             raise LineError(line, f"process {process} has no operation to complete", _SEQUENTIAL)
-        index, first, start, invoked_type, request = current
+        index, invocation, start, invoked_type, request = current
         if invoked_type != type_:
-            raise LineError(line, f"process {process} invoked another operation in line {first}", _SEQUENTIAL)
+            raise LineError(line, f"process {process} invoked another operation in line {invocation[0]}", _SEQUENTIAL)
         if kind == "fail":
             self.failed += 1
         elif kind == "info":
             self._calls[index] = _call(process, type_, request, start, None)
         else:
-            if type_ == "read" or value is not MISSING:
+            if type_ == "read" or (value is not MISSING and entry[4:] != invocation[4:]):
                 response = self._request(function, key, value, has_value=True)
                 if request[0] not in (response[0], None) or (type_ != "read" and response != request):
-                    reason = f"process {process} invoked this with other values in line {first}"
+                    reason = f"process {process} invoked this with other values in line {invocation[0]}"
                     raise LineError(line, reason, _SEQUENTIAL)
                 request = response
             self._calls[index] = _call(process, type_, request, start, time)
@@ -111,14 +114,14 @@ class _Pairing:
 
     def _request(self, function: str, key: object, value: object, *, has_value: bool) -> _Request:
         """Raises ValueError. The invocation of a read has no value, and may leave the key to its completion."""
-        if self._keyed and key is None:
+        if key is None and self._keyed:
             raise ValueError("key missing, although other operations have one")
         if self._independent:
             if _is_pair(value):
                 key, value = value
             elif has_value or value not in (None, MISSING):
                 raise ValueError("invalid value: other operations have [KEY VALUE]")
-        name = self._keys(key)
+        name = None if key is None else self._keys(key)
         if not has_value:
             return name, None, None
         if value is MISSING or (value is None and function in ("put", "append")):
@@ -152,14 +155,12 @@ def _has_independent_keys(entries: Sequence[Entry]) -> tuple[bool, list[str]]:
     Jepsen invokes a read with ``[key nil]`` if keys are independent, and with nil if they are not. Without such a read,
     a cas decides: ``[0 [1 2]]`` among writes of pairs has a key, ``[1 2]`` and ``[[0 1] [1 2]]`` have none.
     """
-    if any(entry[4] is not None for entry in entries):
-        return False, []
     invoked: dict[CallType | None, list[object]] = {"read": [], "write": [], "cas": []}
     for _, _, kind, function, _, value in entries:
         if kind == "invoke":
             invoked.setdefault(FUNCTIONS.get(function), []).append(value)
     reads, writes, swaps = invoked["read"], invoked["write"], invoked["cas"]
-    if any(_is_pair(value) and value[1] is None for value in reads):
+    if any(value is not None and _is_pair(value) and value[1] is None for value in reads):
         return True, []
     if not all(map(_is_pair, writes)):
         return False, []

@@ -39,6 +39,8 @@ class Texts:
         if value is None:
             return None
         if type(value) is str:
+            if value.isascii() and self._is_string.setdefault(value, True):
+                return value
             text, is_string = value, True
         elif type(value) is int:
             text, is_string = str(value), False

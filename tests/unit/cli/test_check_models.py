@@ -47,6 +47,7 @@ STALE = lines(op("write", "x"), op("write", "y"), op("read", "x"))
         STALE.replace("\n", "\r\n\r\n"),
         STALE.replace('"x"', "1").replace('"y"', '{"n": [2]}').replace('"a"', "7"),
         STALE.replace('"client": 1', '"client": "c1"').replace('"workload": "app",', ""),
+        STALE.replace('"client": 1', '"client": 1.0').replace('"app"', "null"),
         STALE.replace("{", '{"node": "n1", "region": "eu", '),
         json.dumps([json.loads(line) for line in STALE.splitlines()], indent=1),
     ],
