@@ -81,8 +81,8 @@ def keep_writer_available(original: Callable) -> Callable:
 
 
 def end_unknown_writes(original: Callable) -> Callable:
-    def extract(columns: Any) -> Any:
-        entries = original(columns)
+    def extract(columns: Any, **options: Any) -> Any:
+        entries = original(columns, **options)
         entries.end_s = columns.end_s[entries.row]
         return entries
 

@@ -59,7 +59,7 @@ def of_operations(violation: Linearizability, columns: Columns) -> list[ShownOpe
 def shrink_calls(violation: Linearizability, initial: Value) -> Counterexample:
     calls = [call for call in violation.operations if isinstance(call, Call)]
     core, relaxation = shrink(calls, CallRelaxation(), partial(is_violation, initial=initial, budget=_BUDGET))
-    last = max(core, key=lambda call: call.end or 0.0)
+    last = max(core, key=lambda call: (call.outcome != "info", call.end or 0.0))
     request = attrgetter("client", "start", "type", "value", "expected")
     shown = relaxation.with_covered_writes(core)
     unknown = {call.start for call in shown if call.outcome == "info"}
@@ -78,7 +78,7 @@ def shrink_operations(violation: Linearizability, columns: Columns, *, absent_de
     for rows in (np.flatnonzero(np.isin(columns.key, numbers)), np.arange(len(columns))) if numbers else ():
         if len(rows) <= _MAX_OPERATIONS and is_wrong(operations := list(map(columns.operation, rows.tolist()))):
             core = shrink(operations, OperationRelaxation(), is_wrong)[0]
-            last = max(core, key=lambda operation: operation.completed_s or 0.0)
+            last = max(core, key=lambda one: (one.outcome != "info", one.completed_s or 0.0))
             request = attrgetter("workload", "client", "invoked_s", "type", "key", "value")
             recorded = {request(one): one for one in operations}
             core = [recorded[request(one)] if one.outcome == "info" else one for one in core]
