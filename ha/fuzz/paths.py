@@ -64,6 +64,8 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
         shape, experiment = self.past.topology, self.scenario().experiment
         rules.experiment(experiment, (), report)
         rules.combination(shape, experiment, report)
+        if rules.hits_a_target_twice(experiment):  # valid, but the second fault would add little
+            return False
         members = shape.names(shape.etcd_role)
         lost_disks = sum(
             1 if fault.target.select in (*members, "etcd-leader") or fault.target.take == "one" else inf

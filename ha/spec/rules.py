@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Sequence
-from itertools import pairwise
+from itertools import combinations, pairwise
 
 from ha.spec import faults
 from ha.spec.durations import format_duration
@@ -121,7 +121,6 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
         if fault.source is not None:
             _check_select(fault.source, f"faults[{i}].from", report)
         faults.check_fields(fault, f"faults[{i}]", report)
-    _check_overlaps(spec.faults, spec.duration_s, report)
     for path, bound in _bounds(spec):
         _check_bound(path, bound, report)
     check_measurable(spec, report)
@@ -163,16 +162,10 @@ def _check_select(target: Target, path: str, report: Report) -> None:
     report(path, f"unknown target {target.select!r}", allowed=allowed, near=nearest(target.select, _GROUPS))
 
 
-def _check_overlaps(schedule: Sequence[Fault], duration_s: float, report: Report) -> None:
-    """Report faults of processes that hit the same nodes at the same time: undoing one would undo the other."""
-    of_processes = [(i, fault) for i, fault in enumerate(schedule) if fault.fault in faults.OF_PROCESSES]
-    for i, later in of_processes:
-        for j, earlier in of_processes:
-            if j >= i or later.target != earlier.target:
-                continue
-            if _is_fixed(later.target) and _overlap(earlier, later, duration_s):
-                message = f"overlaps with faults[{j}], which hits the same target"
-                report(f"faults[{i}]", message, allowed=f"one {join_or(faults.OF_PROCESSES)} at a time")
+def hits_a_target_twice(spec: Experiment) -> bool:
+    """Report whether two faults of processes hit the same named target at the same time."""
+    named = [fault for fault in spec.faults if fault.fault in faults.OF_PROCESSES and _is_fixed(fault.target)]
+    return any(a.target == b.target and _overlap(a, b, spec.duration_s) for a, b in combinations(named, 2))
 
 
 def _is_fixed(target: Target) -> bool:

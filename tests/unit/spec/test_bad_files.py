@@ -88,7 +88,6 @@ FIELDS: dict[str, list[str]] = {
     "fault-moment-unknown": ["faults[0].when", "faults[1].when.log", "faults[2].when"],
     "fault-unknown": ["faults[0].fault"],
     "fault-values": ["faults[0].offset", "faults[1].latency", "faults[2].rate", "faults[3].direction"],
-    "faults-overlap": ["faults[1]"],
     "field-unknown": ["etcd.topologie"],
     "haproxy-unsupported-fault": ["experiment.faults[3].target"],
     "haproxy-without-load-balancer": ["load_balancer.engine"],

@@ -2,7 +2,7 @@ import pytest
 
 from ha.spec.load import scenario
 from ha.spec.problems import SpecError
-from ha.spec.rules import advice, hints, hits_member_links
+from ha.spec.rules import advice, hints, hits_a_target_twice, hits_member_links
 from tests.unit.spec.conftest import TOPOLOGY
 
 EXPERIMENT = """\
@@ -91,3 +91,9 @@ def test_a_partition_that_can_never_have_a_link_is_refused(write, ends: str) -> 
             "stacked-3", write("e.yaml", EXPERIMENT.format(topology="stacked-3", fault=f"fault: partition, {ends}"))
         )
     assert [problem.field.removesuffix(".take") for problem in refused.value.problems] == ["faults[0].from"]
+
+
+def test_faults_may_overlap_on_one_target(write) -> None:
+    two = "fault: pause, target: etcd, at: 1s}, {fault: kill, target: etcd"
+    loaded = scenario("stacked-3", write("e.yaml", EXPERIMENT.format(topology="stacked-3", fault=two)))
+    assert hits_a_target_twice(loaded.experiment)
