@@ -26,7 +26,7 @@ from ha.check.violation import Violation
 from ha.history import BudgetChange, DeploymentSample, Event, LeaseChange, NodeCondition, PodChange, PodRun, PodsRunning
 from ha.history.result import FaultRecord, NodeRecord
 
-_NODE_FAULTS = ("kill", "pause", "wipe-disk")
+_NODE_FAULTS = ("kill", "stop", "pause", "wipe-disk")
 """Faults that take a node away and disturb nothing else."""
 
 SHORT_LIVED = "ReplicaSet/rollout-"
