@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import atexit
 import gc
 import sys
 from collections import Counter
@@ -29,6 +30,7 @@ _ETCD_CLIENTS = "client-*/operations.json"
 
 
 def check(arguments: argparse.Namespace) -> int:
+    atexit.register(gc.freeze)  # the collections at exit take longer than checking a small history
     files = _with_whole_reports(arguments.files)
     pictures = _pictures(files, arguments.svg)
     found: list[CheckedHistory] = []
