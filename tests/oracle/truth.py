@@ -50,7 +50,9 @@ class Truth:
                 running,
                 frozenset((node, name) for node in self.nodes for name in world.paused(node)),
                 frozenset(link for link in permutations(powered, 2) if world.wire.is_cut(*map(world.address, link))),
-                frozenset(one.disturbance.node for one in world._imposed if isinstance(one.disturbance, SlowDisk)),
+                frozenset(
+                    one.disturbance.node for one in world.disturbances.imposed if isinstance(one.disturbance, SlowDisk)
+                ),
             )
             self.samples.append((trio.current_time(), state))
             await trio.sleep(STEP_S)

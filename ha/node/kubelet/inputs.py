@@ -41,6 +41,11 @@ _LOG_MESSAGE_BYTES_MAX = 2048
 _WITH_FILES = ("configMap", "downwardAPI", "projected", "secret")
 _VOLUMES = "configMap, downwardAPI, emptyDir, ephemeral, hostPath, persistentVolumeClaim, projected, secret"
 
+NO_COMMANDS = (
+    "this insecure cluster runs no commands, because other users of this machine can use its real etcd or HAProxy; "
+    "the images nginx, agnhost and pause work"
+)
+
 
 class InputError(Exception):
     """The manifest refers to something that does not exist (``CreateContainerConfigError``)."""

@@ -15,8 +15,9 @@ from ha.http import Request, Response, StreamingResponse, Tunnel
 from ha.http.forwarding import forward
 from ha.kube import errors
 from ha.node.kubelet import port_forward
+from ha.node.kubelet.inputs import NO_COMMANDS
 from ha.node.kubelet.logs import parse_log_options, send_log
-from ha.node.kubelet.worker import NO_COMMANDS, PodWorker
+from ha.node.kubelet.worker import PodWorker
 from ha.node.runtime import Container, ProcessRuntime
 from ha.world import Host
 

@@ -30,6 +30,7 @@ from ha.node.kubelet.config import Config
 from ha.node.kubelet.container_handlers import HandlerError, parse_handler
 from ha.node.kubelet.container_state import WAITING_REASONS, ContainerState, RestartBackoff
 from ha.node.kubelet.inputs import (
+    NO_COMMANDS,
     CreateToken,
     FindClaim,
     InputError,
@@ -62,10 +63,6 @@ from ha.node.kubelet.status_manager import StatusManager
 from ha.node.runtime import Container, ContainerConfig, ContainerStartError, ProcessRuntime
 from ha.world import Host
 
-NO_COMMANDS = (
-    "this insecure cluster runs no commands, because other users of this machine can use its real etcd or HAProxy; "
-    "the images nginx, agnhost and pause work"
-)
 _CONTAINER = "ha.node.container:serve"
 _TOKEN_CHECK_S = 30.0
 _START_RETRY_S = 1.0

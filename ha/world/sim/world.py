@@ -13,11 +13,11 @@ from __future__ import annotations
 import importlib
 import math
 import typing
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, TypeAlias
 
 import msgspec
 import trio
@@ -25,7 +25,6 @@ import trio
 from ha.world import (
     SIGNALS,
     Authority,
-    BitFlip,
     Credentials,
     Disturbance,
     Evidence,
@@ -37,19 +36,15 @@ from ha.world import (
     ProcessInfo,
     Random,
     Signal,
-    TornWrite,
 )
 from ha.world.clock_skew import ClockSkew
 from ha.world.disturbances import (
-    ClockDisturbance,
     DiskDisturbance,
-    LinkDisturbance,
-    affected_nodes,
     affects_disk,
-    describe,
 )
-from ha.world.sim.disk import FlippedBit, SimDisk
-from ha.world.sim.host import EPOCH_S, SimHost
+from ha.world.sim.disk import SimDisk
+from ha.world.sim.disturbances import SimDisturbances
+from ha.world.sim.host import SimHost
 from ha.world.sim.log_watch import LogWatch
 from ha.world.sim.scheduling import PROCESS, Gate
 from ha.world.sim.streams import reseed
@@ -73,15 +68,6 @@ class _Process:
         self.ended = trio.Event()
         self.is_killed = False
         self.is_starting = False
-
-
-class _Imposed(NamedTuple):
-    """A disturbance in force."""
-
-    disturbance: Disturbance
-    counters: dict[str, int]
-    """`SimWorld._counters` when it began."""
-    flipped: FlippedBit | None
 
 
 class SimWorld:
@@ -109,7 +95,7 @@ class SimWorld:
         self._without_power: dict[str, list[SimHost]] = {}
         self._watchers: list[trio.MemorySendChannel[tuple[str, ProcessExit]]] = []
         self._log_watch = LogWatch()
-        self._imposed: list[_Imposed] = []
+        self.disturbances = SimDisturbances(self.wire, self._addresses, self._disks, self.clock, self._trace)
         self._holds: dict[str, Holds] = {}
         self._starts = trio.lowlevel.ParkingLot()
         self._gate = Gate()
@@ -159,7 +145,7 @@ class SimWorld:
             disk = SimDisk(random, self.trace, len(self._disks), sync_s=self._sync_s)
             disk.disturbances += [
                 one.disturbance
-                for one in self._imposed
+                for one in self.disturbances.imposed
                 if isinstance(one.disturbance, DiskDisturbance) and affects_disk(one.disturbance, node, process)
             ]
             disk.kill_user = partial(self._kill_if_running, node, process)
@@ -405,95 +391,15 @@ class SimWorld:
 
     async def impose(self, disturbance: Disturbance) -> Evidence:
         await trio.lowlevel.checkpoint()
-        for node in affected_nodes(disturbance):
-            if node not in self._addresses:
-                raise LookupError(f"no node {node!r}")
-        flipped = None
-        effect: dict[str, object] = {}
-        if isinstance(disturbance, LinkDisturbance):
-            self.wire.impose(disturbance, self._directions(disturbance.links))
-        elif isinstance(disturbance, DiskDisturbance):
-            for disk in self._affected_disks(disturbance):
-                disk.disturbances.append(disturbance)
-        elif isinstance(disturbance, BitFlip):
-            flipped = self._flip_bit(disturbance)
-            effect = {"file": flipped.path, "byte": flipped.offset, "bit": flipped.bit}
-        else:
-            effect = self._change_clock(disturbance, self.clock(disturbance.node).impose)
-        self._trace(f"impose {disturbance}")
-        self._imposed.append(_Imposed(disturbance, self._counters(disturbance), flipped))
-        return {"in_force": describe(disturbance), **effect}
+        return self.disturbances.impose(disturbance)
 
     async def lift(self, disturbance: Disturbance) -> Evidence:
         await trio.lowlevel.checkpoint()
-        imposed = next((one for one in self._imposed if one.disturbance == disturbance), None)
-        if imposed is None:
-            raise LookupError(f"not in force: {disturbance}")
-        self._imposed.remove(imposed)
-        effect: dict[str, object] = {
-            name: count - imposed.counters.get(name, 0) for name, count in self._counters(disturbance).items()
-        }
-        if isinstance(disturbance, LinkDisturbance):
-            self.wire.lift(disturbance, self._directions(disturbance.links))
-        elif isinstance(disturbance, DiskDisturbance):
-            for disk in self._affected_disks(disturbance):
-                disk.lift(disturbance)
-        elif isinstance(disturbance, BitFlip):
-            assert imposed.flipped is not None
-            is_repaired = imposed.flipped.repair(self._affected_disks(disturbance))
-            effect["bit"] = "repaired" if is_repaired else "overwritten"
-        else:
-            effect |= self._change_clock(disturbance, self.clock(disturbance.node).lift)
-        self._trace(f"lift {disturbance}")
-        return {"lifted": describe(disturbance), **effect}
+        return self.disturbances.lift(disturbance)
 
     async def reset(self, links: Sequence[Link]) -> Evidence:
         await trio.lowlevel.checkpoint()
-        self._trace(f"reset {links}")
-        count = self.wire.reset_all(self._directions(links))
-        if not count:
-            raise NotAttestedError("no connection was open over these links")
-        return {"connections_reset": count}
-
-    def _directions(self, links: Sequence[Link]) -> list[tuple[str, str]]:
-        return [(self.address(source), self.address(destination)) for source, destination in links]
-
-    def _affected_disks(self, disturbance: DiskDisturbance | BitFlip) -> Iterator[SimDisk]:
-        for (node, process), disk in sorted(self._disks.items()):
-            if affects_disk(disturbance, node, process):
-                yield disk
-
-    def _flip_bit(self, disturbance: BitFlip) -> FlippedBit:
-        flips = (disk.flip_bit() for disk in self._affected_disks(disturbance))
-        flipped = next((flip for flip in flips if flip is not None), None)
-        if flipped is None:
-            raise NotAttestedError(f"nothing durable on the disk of {disturbance.node}")
-        return flipped
-
-    def _change_clock(
-        self, disturbance: ClockDisturbance, change: Callable[[ClockDisturbance], None]
-    ) -> dict[str, object]:
-        """Change the clock of a node. Returns what it showed before and after."""
-        clock, correct_s = self.clock(disturbance.node), EPOCH_S + trio.current_time()
-        before = correct_s + clock.offset_s
-        change(disturbance)
-        return {"clock_before": before, "clock_after": correct_s + clock.offset_s}
-
-    def _counters(self, disturbance: Disturbance) -> dict[str, int]:
-        """Effects that disturbances of this kind have had so far. The difference over time is evidence."""
-        if isinstance(disturbance, LinkDisturbance):
-            links = [self.wire.link(*direction) for direction in self._directions(disturbance.links)]
-            return {
-                "bytes_held": sum(link.held_bytes for link in links),
-                "connections_held": sum(link.stalled for link in links),
-                "connections_refused": sum(link.refused for link in links),
-            }
-        if isinstance(disturbance, TornWrite):
-            return {"torn": sum(disk.torn for disk in self._affected_disks(disturbance))}
-        if isinstance(disturbance, DiskDisturbance):
-            disks = list(self._affected_disks(disturbance))
-            return {"refused": sum(disk.refused for disk in disks), "slowed": sum(disk.slowed for disk in disks)}
-        return {}
+        return self.disturbances.reset(links)
 
     # -- logs and trace ----------------------------------------------------------------------------------------
 
