@@ -34,6 +34,9 @@ class MergedWatch:
             return
         known = self._objects.get(key)
         if known is not None and known["metadata"]["uid"] != uid:
+            replaces_known = old is not None and old["metadata"]["uid"] == known["metadata"]["uid"]
+            if not replaces_known and _version(reported) < _version(known):
+                return  # a predecessor that only a lagging server has seen
             self._delete(known)  # another object has taken its name
             known = None
         if new is None:

@@ -25,3 +25,11 @@ def test_a_server_that_lags_behind_repeats_nothing():
 
 def test_a_new_object_of_the_same_name_deletes_the_old_one():
     assert merged([*CHANGES[:2], CHANGES[3], CHANGES[2]]) == CHANGES
+
+
+def test_a_predecessor_that_only_a_lagging_server_reports_does_not_delete_its_successor():
+    assert merged([CHANGES[3], *CHANGES, (pod("b", 4), pod("b", 5))]) == [CHANGES[3], (pod("b", 4), pod("b", 5))]
+
+
+def test_an_object_is_replaced_after_the_store_lost_its_revisions():
+    assert merged([CHANGES[3], (pod("b", 4), pod("c", 1))]) == [CHANGES[3], (pod("b", 4), None), (None, pod("c", 1))]
