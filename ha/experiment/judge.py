@@ -247,13 +247,15 @@ def fault_records(events: Sequence[Event]) -> list[FaultRecord]:
     A fault may be undone in two steps: on the core, then on the other nodes. It is attested if all steps are.
     """
     injected = {e.index: e for e in events if isinstance(e, FaultEvent) and e.action == "inject"}
-    undone = [e for e in events if isinstance(e, FaultEvent) and e.action == "undo"]
+    undone: dict[int, list[FaultEvent]] = {}
     restarts: dict[int, list[Restart]] = {}
     for event in events:
-        if isinstance(event, ProcessRestart):
+        if isinstance(event, FaultEvent) and event.action == "undo":
+            undone.setdefault(event.index, []).append(event)
+        elif isinstance(event, ProcessRestart):
             restarts.setdefault(event.index, []).append(Restart(event.process, event.after_s, event.by))
     return [
-        _fault_record(inject, [undo for undo in undone if undo.index == index], restarts.get(index, []))
+        _fault_record(inject, undone.get(index, []), restarts.get(index, []))
         for index, inject in sorted(injected.items())
     ]
 
