@@ -3,8 +3,8 @@
 Tags are dropped, so a record is a map. Vectors and lists become lists. A map's keys become texts, a keyword with its
 colon. Clojure also prints what is not EDN, like the address in ``#object[...]``: it becomes a `Symbol`.
 
-Two libraries were measured on 3,424 maps of a history. edn-format 0.8.0 took six times as long as this module,
-and returns no line numbers. kim-edn 1.6.0 rejects keywords.
+Rejected: edn-format 0.8.0, which is several times slower and returns no line numbers, and kim-edn 1.6.0, which rejects
+keywords.
 """
 
 from __future__ import annotations

@@ -35,7 +35,7 @@ class _Imposed(NamedTuple):
 
     disturbance: Disturbance
     counters: dict[str, int]
-    """`SimWorld._counters` when it began."""
+    """`SimDisturbances._counters` when it began."""
     flipped: FlippedBit | None
 
 
