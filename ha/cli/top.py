@@ -28,8 +28,7 @@ from ha.experiment.cluster_state import ClusterState
 from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
 from ha.metrics import parse
-from ha.report.lanes import degraded_share
-from ha.report.text import seconds
+from ha.report.text import degraded_share, seconds
 from ha.world import Address
 from ha.world.real.network import LoopbackNetwork
 

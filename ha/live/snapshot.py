@@ -11,10 +11,9 @@ from ha.live.availability import Group
 from ha.live.observations import Observations
 from ha.live.story import Entry, victim_name
 from ha.report.fault_text import victim_state
-from ha.report.lanes import degraded_requests
 from ha.report.observed import LOAD_BALANCER
 from ha.report.progress import PHASES
-from ha.report.text import GROUPS, capitalized, enumeration, plural
+from ha.report.text import GROUPS, capitalized, degraded_requests, enumeration, plural
 
 _ENTRIES = 20
 _HARMLESS_TO_VOTES = ("delay", "bandwidth", "slow-disk", "clock-offset", "clock-rate")

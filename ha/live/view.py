@@ -24,8 +24,6 @@ from ha.report.lanes import (
     Span,
     component_lanes,
     degradation_segment,
-    degraded_requests,
-    degraded_share,
     fault_lanes,
     outage_segment,
     segments,
@@ -33,7 +31,7 @@ from ha.report.lanes import (
 from ha.report.markup import Markup, asset, el, folded, fragment
 from ha.report.markup import page as document
 from ha.report.observed import HALTING
-from ha.report.text import GROUPS, enumeration, plural, seconds
+from ha.report.text import GROUPS, degraded_requests, degraded_share, enumeration, plural, seconds
 from ha.report.timeline import axis, backdrop, draw_group, draw_lane, fault_bands
 from ha.report.topology import Chip, NodeLook, chip_look, draw, in_order
 from ha.spec import Fault, Target, Topology, rules

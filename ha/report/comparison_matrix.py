@@ -155,6 +155,6 @@ def _compact(result: ComparisonResult, row: ComparedRow, topology: ComparedTopol
         return el("td", el("span", str(found), class_="unseen"), class_="c-calm")
     words = "✗ down" if found.until_repair else found.summary.replace("at least", "≥")
     window = found.longest_degradation if found.degradation else None
-    share = el("small", f"{window.share * 100:.0f} % for {text.seconds(window.length_s)}") if window else None
+    share = el("small", f"{text.percent(window.share)} for {text.seconds(window.length_s)}") if window else None
     title = "; ".join(filter(None, [str(found), found.degradation]))
     return el("td", None if found.survives and not found.median_s else words, share, class_=_look(found), title=title)

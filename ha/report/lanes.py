@@ -44,7 +44,7 @@ from ha.report.observed import (
     hit_until_s,
     merged,
 )
-from ha.report.text import GROUPS, degradation, fault_title, in_force_until_s, percent, seconds
+from ha.report.text import GROUPS, degradation, degraded_share, fault_title, in_force_until_s, seconds
 
 State: TypeAlias = Literal["good", "leads", "part", "bad", "held", "fault", "unknown"]
 """good: healthy · leads: leader of the Raft cluster · part: degraded · bad: down · held: holder of a Lease ·
@@ -311,17 +311,6 @@ def degradation_segment(group: str, window: DegradedWindow, span: Span) -> Segme
     title = f"{degradation(group, window)}, {span.interval(window.start_s, window.end_s)}"
     end_s = min(window.end_s, span.end_s)
     return Segment(start_s=window.start_s, end_s=end_s, state="part", label=degraded_share(window), title=title)
-
-
-def degraded_requests(group: str, window: DegradedWindow) -> str:
-    """``33 % of writes failed``."""
-    return degradation(group, window).rpartition(" for ")[0]
-
-
-def degraded_share(window: DegradedWindow) -> str:
-    """``33 % failed``, ``80 % slow`` or ``50 % failed or slow``."""
-    kinds = [kind for kind, count in (("failed", window.failed), ("slow", window.slow)) if count]
-    return f"{percent(window.share)} {' or '.join(kinds)}"
 
 
 def outage_segment(noun: str, window: Window, span: Span) -> Segment:

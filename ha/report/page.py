@@ -15,13 +15,13 @@ import msgspec
 from msgspec.structs import replace
 
 from ha.check.series import is_refused
-from ha.check.summary import group_of
+from ha.check.summary import split_by_group
 from ha.history.result import Checks, Degradation, FaultRecord, Result, Run, Unavailability
 from ha.report import text
 from ha.report.charts import Chart, charts, table
 from ha.report.counterexample import picture
 from ha.report.finding import finding, partial_outage
-from ha.report.lanes import degraded_share, span_of
+from ha.report.lanes import span_of
 from ha.report.markup import (
     SIGN_CLASSES,
     Markup,
@@ -152,14 +152,12 @@ def _degradation(found: Degradation | None) -> tuple[str, str]:
     if not found.windows:
         return "none", ""
     longest = max(found.windows, key=lambda window: window.length_s)
-    at_least = "≥ " if _is_longest_open(found) else ""
-    return at_least + text.seconds(found.longest_s), degraded_share(longest)
+    at_least = "≥ " if found.is_open(longest) else ""
+    return at_least + text.seconds(found.longest_s), text.degraded_share(longest)
 
 
-def _is_longest_open(found: Unavailability | Degradation) -> bool:
-    """Report whether the longest window ended only with the load."""
-    if isinstance(found, Degradation) and found.episodes and found.windows[-1].end_s < found.episodes[-1].end_s:
-        return False
+def _is_longest_open(found: Unavailability) -> bool:
+    """Report whether the longest outage ended only with the load."""
     lengths_s = [window.length_s for window in found.windows]
     return found.open_ended and bool(lengths_s) and lengths_s[-1] == max(lengths_s)
 
@@ -305,8 +303,16 @@ def _operations(run: Run) -> Markup:
 
 
 def _refusals(run: Run) -> Counter[str]:
-    """The number of correct refusals in each group."""
-    return Counter(group_of(operation) for operation in run.operations if is_refused(operation))
+    """The number of correct refusals in each group, among the operations that the result counts.
+
+    The history also has the set-up before them, and the repair and the final reads after them.
+    """
+    start_s = span_of(run).start_s
+    since_start = sorted((one for one in run.operations if one.invoked_s >= start_s), key=lambda one: one.invoked_s)
+    groups, refused = split_by_group(since_start), Counter[str]()
+    for group, counts in run.result.operations.items():
+        refused[group] = sum(map(is_refused, groups.get(group, [])[: counts.ok + counts.fail + counts.info]))
+    return refused
 
 
 def _watches(result: Result) -> Markup:

@@ -153,9 +153,19 @@ def outage(found: Unavailability | None) -> tuple[str, str]:
 
 def degradation(group: str, window: DegradedWindow, *, is_open: bool = False) -> str:
     """``33 % of writes failed for 40.0 s``. `is_open`: it was not over when the load ended."""
-    how = "failed or were slow" if window.failed and window.slow else "failed" if window.failed else "were slow"
-    length = f"at least {seconds(window.length_s)}" if is_open else seconds(window.length_s)
-    return f"{percent(window.share)} of {GROUPS[group]} {how} for {length}"
+    return f"{degraded_requests(group, window)} for {'at least ' if is_open else ''}{seconds(window.length_s)}"
+
+
+def degraded_requests(group: str, window: DegradedWindow) -> str:
+    """``33 % of writes failed``."""
+    effect = "failed or were slow" if window.failed and window.slow else "failed" if window.failed else "were slow"
+    return f"{percent(window.share)} of {GROUPS[group]} {effect}"
+
+
+def degraded_share(window: DegradedWindow) -> str:
+    """``33 % failed``, ``80 % slow`` or ``50 % failed or slow``."""
+    kinds = [kind for kind, requests in (("failed", window.failed), ("slow", window.slow)) if requests]
+    return f"{percent(window.share)} {' or '.join(kinds)}"
 
 
 def percent(share: float) -> str:

@@ -184,6 +184,14 @@ def test_lost_races_are_not_counted_as_failures(page: Page) -> None:
     assert f"write {counts.ok:,} {races} {counts.fail - races} {counts.info}" in page.words
 
 
+def test_races_before_and_after_the_measured_load_do_not_hide_failures() -> None:
+    counts = RUN.result.operations["write"]
+    races = [one for one in RUN.operations if one.error == "409 Conflict"]
+    before, after = (msgspec.structs.replace(races[0], invoked_s=at_s, completed_s=at_s) for at_s in (2.2, 16.8))
+    longer = msgspec.structs.replace(RUN, operations=[before, *RUN.operations, after])
+    assert f"write {counts.ok:,} {len(races)} {counts.fail - len(races)} " in Page(report.render(longer)).words
+
+
 def test_degradation_and_unknown_time_are_among_the_figures() -> None:
     window = DegradedWindow(3.0, 13.0, requests=300, failed=99, slow=0)
     found = Degradation(longest_s=10.0, total_s=10.0, share=0.33, windows=[window], slow_s=0.1)
