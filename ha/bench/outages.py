@@ -13,6 +13,7 @@ from typing import TypeVar
 import msgspec
 
 from ha.check.availability import requests_by_group, unavailability
+from ha.check.causes import in_force
 from ha.check.degradation import degradation
 from ha.check.redundancy import redundant_at_s
 from ha.check.summary import due_s, ended_s, group_of, is_failed
@@ -120,8 +121,8 @@ def with_outages(
 
 
 def _undone_s(fault: FaultRecord) -> float:
-    """When a fault was undone. Restarts and resets undo themselves."""
-    return fault.injected_s + fault.took_s if fault.undone_s is None else fault.undone_s
+    """When a fault ended. One without an undo counts as ended with its injection."""
+    return fault.injected_s + fault.took_s if fault.undone_s is None else in_force(fault).end_s
 
 
 def _unfinished_s(requests: Sequence[Operation], outages: Sequence[Window], fault: Window) -> float:

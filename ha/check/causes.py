@@ -17,7 +17,7 @@ from math import inf
 from ha.check.availability import FLOOR_S, PAUSE_S, floor_s
 from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, group_of, is_failed
-from ha.history import Operation
+from ha.history import FaultEvent, Operation
 from ha.history.result import FaultRecord, NodeRecord, Run, Window
 from ha.spec.faults import INSTANT, OF_PROCESSES
 
@@ -26,10 +26,15 @@ _CALM_S = 0.25
 _API_PATH = ("etcd", "kube-apiserver", "load-balancer")
 
 
+def is_crash(fault: FaultRecord | FaultEvent) -> bool:
+    """Report whether a fault killed single processes. Their restart ends it, and its undo does nothing."""
+    return bool(fault.processes) and fault.fault in ("kill", "wipe-disk")
+
+
 def in_force(fault: FaultRecord) -> Window:
     """Return when a fault was in force. A crash ends with the restart of its processes."""
     until_s = inf if fault.undone_s is None else fault.undone_s
-    if fault.fault != "stop" and fault.processes and {one.process for one in fault.restarts} == set(fault.processes):
+    if is_crash(fault) and {one.process for one in fault.restarts} == set(fault.processes):
         until_s = fault.injected_s + max(restart.after_s for restart in fault.restarts)
     elif fault.undone_s is None and (fault.fault in INSTANT or not fault.evidence):
         until_s = fault.injected_s + fault.took_s

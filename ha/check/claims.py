@@ -85,6 +85,7 @@ def _degradation_claims(
         longest_s, total_s = max(lengths_s, default=0.0), sum(lengths_s)
         unobserved_s = sum(window.length_s for window in outages.unobserved)
         none, gap_s = "" if lengths_s else "none", outages.longest_possible_s or 0.0
+        gap_s = gap_s if gap_s > found.slow_s else 0.0  # a shorter one cannot hide a slow request
         longest = _duration(longest_s, gap_s, found.episodes, none, is_open=found.open_ended)
         total = _duration(total_s, max(total_s + unobserved_s, gap_s), found.episodes, none, is_open=found.open_ended)
         share = 100 * found.overall_share

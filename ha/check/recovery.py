@@ -30,10 +30,9 @@ before that success, `watched_s` has the last failure.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import pairwise
 from math import inf
 
 from ha.check.availability import FLOOR_S, unavailability
@@ -159,23 +158,33 @@ def _watched_until(injection: _Injection, phase: str, end_s: float) -> tuple[flo
     if phase == "load_balancer_detection":
         obstacles += [
             (blind.start_s, "the load balancer did not answer")
-            for blind in _blind(injection, "load-balancer")
+            for blind in blind_windows(injection.events, "load-balancer")
             if blind.end_s - max(blind.start_s, injection.fault.at_s) > _BLIND_S
         ]
     elif component != "etcd" and end_s == inf:
         # Leases, Nodes and Pods change only through an API server, so the observer catches up when one is ready again.
-        obstacles += [(one.start_s, "no API server was ready") for one in _blind(injection, "api") if one.end_s == inf]
+        obstacles += [
+            (one.start_s, "no API server was ready")
+            for one in blind_windows(injection.events, "api")
+            if one.end_s == inf
+        ]
     first = min(obstacles, default=None)
     if first is not None and first[0] < end_s:
         return first
     return min(end_s, injection.events[-1].at_s), None
 
 
-def _blind(injection: _Injection, subject: str) -> Iterator[Window]:
-    changes = [one for one in injection.events if isinstance(one, ObserverChange) and one.subject == subject]
-    for change, following in pairwise([*changes, None]):
-        if change is not None and change.blind:
-            yield Window(change.at_s, inf if following is None else following.at_s)
+def blind_windows(events: Iterable[Event], subject: str) -> list[Window]:
+    """When the observer could not see a subject. `events` are in order of time."""
+    windows: list[Window] = []
+    for event in events:
+        if isinstance(event, ObserverChange) and event.subject == subject:
+            is_open = bool(windows) and windows[-1].end_s == inf
+            if event.blind and not is_open:
+                windows.append(Window(event.at_s, inf))
+            elif is_open and not event.blind:
+                windows[-1] = Window(windows[-1].start_s, event.at_s)
+    return windows
 
 
 def _writes_failed_until_s(injection: _Injection, success_s: float) -> float:

@@ -10,6 +10,7 @@ import sys
 import traceback
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
+from io import TextIOWrapper
 from os import environ  # noqa: TID251  (the shell sets a variable when it asks for completions)
 from pathlib import Path
 from pkgutil import resolve_name
@@ -125,6 +126,8 @@ def _replace_closed_streams() -> None:
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
             setattr(sys, name, Path("/dev/null").open(mode, encoding="utf-8"))  # noqa: SIM115  (stays open)
+    if isinstance(sys.stdout, TextIOWrapper) and sys.stdout.encoding.lower() != "utf-8":
+        sys.stdout.reconfigure(errors="backslashreplace")  # an ASCII locale cannot print ✓
 
 
 def _close_broken_streams() -> None:

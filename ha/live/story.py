@@ -7,6 +7,7 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
+from ha.check.causes import is_crash
 from ha.history import (
     BackendChange,
     Event,
@@ -104,12 +105,11 @@ def describe_fault(event: FaultEvent, in_force: Sequence[FaultRecord], *, leader
     names = _names(victims) or event.target
     if event.error:
         return Entry(at_s=event.at_s, kind=_kind(event), text=f"{event.fault} {names}: {event.error}")
-    is_crash = event.fault == "kill" and bool(event.processes)
     if event.action == "inject":
         role = " (the etcd leader)" if victims in ([leader], [f"{leader}/etcd"]) else ""
-        state = "killed" if is_crash else victim_state(event.fault)
+        state = "killed" if is_crash(event) and event.fault == "kill" else victim_state(event.fault)
         return Entry(at_s=event.at_s, kind="fault", text=f"{names}{role} {_are(victims)} {state}")
-    if is_crash:
+    if is_crash(event):
         return None
     remaining = {
         f"{victim_name(other)} is still {victim_state(fault.fault)}"

@@ -21,6 +21,7 @@ import msgspec
 
 from ha.check.availability import PAUSE_S
 from ha.check.pods import SHORT_LIVED
+from ha.check.recovery import blind_windows
 from ha.check.series import availability_series
 from ha.check.summary import due_s, split_by_group
 from ha.history import (
@@ -37,7 +38,6 @@ from ha.history import (
 from ha.history.result import DegradedWindow, FaultRecord, Run, Window
 from ha.report.observed import (
     LOAD_BALANCER,
-    blind_windows,
     events_of,
     halted_windows,
     halting_faults,

@@ -43,19 +43,6 @@ def hit_until_s(fault: FaultRecord, victim: str) -> float:
     return min([*restarted_s, in_force_until_s(fault, inf)])
 
 
-def blind_windows(events: Iterable[Event], subject: str) -> list[Window]:
-    """When the observer could not see a subject. `events` are in order of time."""
-    windows: list[Window] = []
-    for event in events:
-        if isinstance(event, ObserverChange) and event.subject == subject:
-            is_open = bool(windows) and windows[-1].end_s == inf
-            if event.blind and not is_open:
-                windows.append(Window(event.at_s, inf))
-            elif is_open and not event.blind:
-                windows[-1] = Window(windows[-1].start_s, event.at_s)
-    return windows
-
-
 def events_of(run: Run) -> list[Event]:
     """The events of a run in order. For a run that did not record its blind times, they follow from its faults."""
     events = list(run.events)

@@ -14,6 +14,7 @@ from math import isfinite
 import msgspec
 from msgspec.structs import replace
 
+from ha.check.causes import is_crash
 from ha.check.series import is_refused
 from ha.check.summary import split_by_group
 from ha.history.result import Checks, Degradation, FaultRecord, Result, Run, Unavailability
@@ -381,7 +382,7 @@ def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
     if fault.undone_s is None and fault.fault in INSTANT:
         undone = "nothing to undo"
     facts = [("injected at", text.seconds(fault.injected_s)), ("undone at", undone), ("nodes", ", ".join(fault.nodes))]
-    if fault.fault == "kill" and fault.restarts:  # the restart ends a crash, and its undo does nothing
+    if is_crash(fault) and fault.restarts:
         del facts[1]
     if fault.processes:
         facts.append(("processes", ", ".join(fault.processes)))

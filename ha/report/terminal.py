@@ -16,7 +16,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from ha.check.causes import in_force
+from ha.check.causes import in_force, is_crash
 from ha.history.result import Degradation, Recovery, Result, Run, Unavailability
 from ha.report import text
 from ha.report.finding import finding, partial_outage, unexplained_outages
@@ -68,11 +68,10 @@ def _faults(result: Result) -> list[Text]:
     if not result.faults:
         return [Text("none")]
     first = result.faults[0]
-    is_crash = bool(first.processes) and first.fault in ("kill", "wipe-disk")
-    is_timed = first.undone_s is not None and not is_crash
+    is_timed = first.undone_s is not None and not is_crash(first)
     lasting = f", for {text.seconds(in_force(first).length_s)}" if is_timed else ""
     more = f" (and {text.plural(len(result.faults) - 1, 'more fault')})" if len(result.faults) > 1 else ""
-    lines = [f"{text.fault_title(first)}{lasting}{more}", text.restarts(first.restarts) if is_crash else ""]
+    lines = [f"{text.fault_title(first)}{lasting}{more}", text.restarts(first.restarts) if is_crash(first) else ""]
     return [Text(line) for line in lines if line]
 
 
@@ -101,7 +100,8 @@ def _outage(found: Unavailability | None) -> str:
     unobserved_s = sum(window.length_s for window in found.unobserved)
     unknown = f", none due for {text.seconds(unobserved_s)}" if unobserved_s else ""
     if found.windows:
-        return f"longest outage {'≥ ' if found.open_ended else ''}{text.seconds(found.longest_s)}{unknown}"
+        is_open = found.open_ended and found.windows[-1].length_s == found.longest_s
+        return f"longest outage {'≥ ' if is_open else ''}{text.seconds(found.longest_s)}{unknown}"
     return f"no outage seen{unknown}" if unknown else f"no outage over {text.seconds(found.bound_s)}"
 
 

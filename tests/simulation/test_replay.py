@@ -64,7 +64,7 @@ def test_looking_around_does_not_change_the_run(
     assert "unknown component 'nothing'" in printed
     assert "not a positive duration" in printed
     what_if, original = (line for line in printed.splitlines() if "Passed" in line)
-    assert "two of three etcd members" in what_if
+    assert "the etcd leader's node was frozen, and etcd-3 was down" in what_if
     assert "two of three etcd members" not in original
     assert digests == [run_scenario(load_scenario(scenario, None).scenario, seed=3)[1].digest()]
 
