@@ -6,14 +6,15 @@ import re
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from ha.spec import parse
 from ha.spec.durations import format_duration, parse_duration
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.foreign.fields import child, items, text, valid_name
+from ha.spec.model import Target
 from ha.spec.parse import API_VERSION, Mapping, Node, Scalar
-from ha.spec.vocabulary import FaultName
+from ha.spec.vocabulary import Component, FaultName
 
 NAME = "Chaos Mesh"
 API_GROUPS = ("chaos-mesh.org",)
@@ -45,9 +46,11 @@ _SIMILAR: dict[str, FaultName] = {
     "azure": "kill",
 }
 """For other actions. Any other type of chaos, such as stress, gets a pause."""
-_COMPONENTS = ("etcd", "kube-apiserver", "kube-scheduler", "kube-controller-manager")
+_COMPONENTS: tuple[Component, ...] = ("etcd", "kube-apiserver", "kube-scheduler", "kube-controller-manager")
 _RATE = re.compile(r"([0-9]{1,6})([kmg]?)(bps|bit)")
 _ENOSPC = "28"
+_CONTROL_PLANES, _WORKERS = 3, 2
+"""Of both topologies that the file may name. Each also has three etcd members."""
 _FAULTS_MAX = 10
 _GAP_S = 3.0
 _FOR_S, _FOR_S_MAX = 5.0, 600.0
@@ -70,12 +73,14 @@ def nearest_file(path: Path, documents: Sequence[Node]) -> str:
         for_s = _seconds(chaos.duration, _FOR_S, most_s=_FOR_S_MAX)
         faults += _fault_lines(chaos, at_s, for_s)
         at_s += for_s + _GAP_S
+    # Only with external etcd can a link lie between all members and an API server.
+    topology = "external-3" if any(line.startswith("    from:") for line in faults) else "stacked-3"
     lines = [
         f"apiVersion: {API_VERSION}",
         "kind: Experiment",
         f"name: {valid_name(text(documents[0], 'metadata', 'name'), path)}",
         "claim: No acknowledged write is lost.",
-        "topologies: [stacked-3]",
+        f"topologies: [{topology}]",
         f"duration: {format_duration(at_s)}",
         "workloads: [{type: register, rate: 50}]",
         "faults:  # ha selects nodes, not Pods; see 'ha list faults'",
@@ -109,29 +114,48 @@ def _fault_lines(chaos: _Chaos, at_s: float, for_s: float) -> list[str]:
     fault = equivalent or _SIMILAR.get(chaos.type, "pause")
     if fault == "disk-error" and text(chaos.spec, "errno") == _ENOSPC:
         fault = "disk-full"
-    target = _target(chaos, fault)
+    target = _target(chaos.spec, fault)
     fields = {
-        "target": target,
+        "target": _written(target),
+        **_other_ends(chaos, fault, target),
         "at": format_duration(at_s),
         "for": format_duration(for_s),
         **_values(fault, chaos.spec),
     }
-    if fault == "kill" and "component" in target:  # the kubelet restarts it, as it does a Pod
+    if fault == "kill" and target.component:  # the kubelet restarts it, as it does a Pod
         del fields["for"]
     original = " ".join(re.findall(r"[-a-zA-Z0-9]+", f"{chaos.type} {action}"))
     remark = "" if equivalent else f"  # only similar: ha has no {original} fault"
     return [f"  - fault: {fault}{remark}", *(f"    {name}: {value}" for name, value in fields.items())]
 
 
-def _target(chaos: _Chaos, fault: FaultName) -> str:
-    words = " ".join(_words(child(chaos.spec, "selector")))
+def _target(pods: Node | None, fault: FaultName) -> Target:
+    """`pods`: a mapping with the fields ``selector``, ``mode`` and ``value``."""
+    words = " ".join(_words(child(pods, "selector")))
     component = next((name for name in _COMPONENTS if name in words), None)
     if FAULT_KINDS[fault].disk:  # only etcd keeps data
         component = "etcd"
     select = "worker" if component is None else "etcd" if component == "etcd" else "control-plane"
-    take = "all" if text(chaos.spec, "mode") == "all" else "one"
-    process = f", component: {component}" if component and fault in ("kill", "pause", "stop") else ""
-    return f"{{select: {select}, take: {take}{process}}}"
+    nodes, mode, value = _WORKERS if component is None else _CONTROL_PLANES, text(pods, "mode"), text(pods, "value")
+    count = int(value[:9]) if value.isdecimal() else 1
+    count = {"all": nodes, "fixed": count, "fixed-percent": nodes * count // 100}.get(mode, 1)
+    take: Literal["one", "majority", "all"] = "all" if count >= nodes else "majority" if count > 1 else "one"
+    return Target(select=select, take=take, component=component if fault in ("kill", "pause", "stop") else None)
+
+
+def _written(target: Target) -> str:
+    process = f", component: {target.component}" if target.component else ""
+    return f"{{select: {target.select}, take: {target.take}{process}}}"
+
+
+def _other_ends(chaos: _Chaos, fault: FaultName, target: Target) -> dict[str, str]:
+    """Return the field ``from`` for the ``target`` of a NetworkChaos."""
+    if "from" not in FAULT_KINDS[fault].optional or child(chaos.spec, "target") is None:
+        return {}
+    source = _target(child(chaos.spec, "target"), fault)
+    if source.select == target.select and target.take == "all":
+        return {"# from": "left out, because ha cannot have the same nodes at both ends"}
+    return {"from": _written(source)}
 
 
 def _words(node: Node | None) -> Iterator[str]:

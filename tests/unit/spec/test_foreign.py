@@ -128,6 +128,22 @@ def test_chaos_mesh_gets_the_nearest_fault(write, kind: str, spec: str, expected
     assert fault.target.take == mode
 
 
+@pytest.mark.parametrize(
+    ("mode", "take"),
+    [("fixed, value: '2'", "majority"), ("fixed, value: 7", "all"), ("fixed-percent, value: '50'", "one")],
+)
+def test_chaos_mesh_keeps_the_number_of_victims(write, mode: str, take: str) -> None:
+    text = chaos("PodChaos", f"action: pod-failure, mode: {mode}, selector: {{labelSelectors: {{component: etcd}}}}")
+    assert nearest(write, text, "Chaos Mesh").faults[0].target.take == take
+
+
+@pytest.mark.parametrize(("other", "source"), [("kube-apiserver", "control-plane"), ("etcd", None)])
+def test_chaos_mesh_keeps_the_other_end_of_a_partition(write, other: str, source: str | None) -> None:
+    ends = f"mode: all, selector: {{pods: etcd}}, target: {{mode: one, selector: {{pods: {other}}}}}"
+    [fault] = nearest(write, chaos("NetworkChaos", f"action: partition, {ends}"), "Chaos Mesh").faults
+    assert (fault.source and fault.source.select) == source
+
+
 def test_the_faults_of_schedules_and_workflows_follow_each_other(write) -> None:
     schedule = "type: PodChaos, podChaos: {action: pod-kill}"
     templates = (
