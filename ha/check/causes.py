@@ -2,9 +2,10 @@
 
 A fault that is in force is not yet a cause. It must be able to affect the requests, and one of these must hold:
 
-* It is *sufficient*: with others, it takes away the quorum of etcd, all API servers or the load balancer at some moment
-  of the outage. If there are sufficient faults, only they and the triggers that came before them are causes.
-* It is a *trigger*: the clients did not recover between its injection and the beginning of the outage.
+* It is *sufficient*: with others, it takes away the quorum of etcd, all API servers or the load balancer during the
+  window. If that lasts for half of the window, no later fault is a cause, and a trigger only if it came before.
+* It is a *trigger*: the clients did not recover between its injection and the beginning of the window.
+* It came during a degradation, and requests that were due while it was in force failed or were slow.
 
 An outage without such a fault has no known cause. Reports state what was observed at that time instead.
 """
@@ -18,7 +19,7 @@ from ha.check.availability import FLOOR_S, PAUSE_S, floor_s
 from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.history import FaultEvent, Operation
-from ha.history.result import FaultRecord, NodeRecord, Run, Window
+from ha.history.result import DegradedWindow, FaultRecord, NodeRecord, Run, Window
 from ha.spec.faults import INSTANT, OF_PROCESSES
 
 _CALM_S = 0.25
@@ -49,11 +50,18 @@ def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
     triggers = [fault for fault in faults if _is_trigger(fault, window, requests, floor_s(group))]
     during = Window(window.start_s, window.end_s - min(FLOOR_S, window.length_s / 2))
     sufficient = _sufficient(faults, during, path or _API_PATH, nodes) if group != "service" else []
-    if not sufficient:
-        return triggers
-    since_s = min(fault.injected_s for fault in sufficient)
-    earlier = triggers if since_s > window.start_s + floor_s(group) else []
-    return [fault for fault in faults if fault in sufficient or fault in earlier]
+    found, spans = [fault for fault, _ in sufficient], {span for _, span in sufficient}
+    is_explained = bool(spans) and 2 * sum(span.length_s for span in spans) >= window.length_s
+    if not is_explained or min(span.start_s for span in spans) > window.start_s + floor_s(group):
+        found += triggers
+    if not is_explained and isinstance(window, DegradedWindow):
+        bad_s = [due_s(one) for one in requests if _is_bad(one, floor_s(group)) and due_s(one) >= window.start_s]
+        found += [f for f in faults if any(f.injected_s <= s <= min(in_force(f).end_s, window.end_s) for s in bad_s)]
+    return [fault for fault in faults if fault in found]
+
+
+def _is_bad(request: Operation, slow_s: float) -> bool:
+    return is_failed(request) or ended_s(request) - due_s(request) > slow_s
 
 
 def _path(group: str, requests: Sequence[Operation]) -> Sequence[str]:
@@ -88,7 +96,7 @@ def has_recovered(requests: Sequence[Operation], within: Window, slow_s: float) 
     for request in requests:
         if due_s(request) >= within.end_s:
             break
-        if is_failed(request) or ended_s(request) - due_s(request) > slow_s:
+        if _is_bad(request, slow_s):
             disturbed_s = max(disturbed_s, ended_s(request))
         elif request.outcome == "ok" and due_s(request) > disturbed_s + _CALM_S:
             return True
@@ -97,9 +105,9 @@ def has_recovered(requests: Sequence[Operation], within: Window, slow_s: float) 
 
 def _sufficient(
     faults: Sequence[FaultRecord], window: Window, components: Sequence[str], nodes: Sequence[NodeRecord]
-) -> list[FaultRecord]:
-    """Return the faults that together took away a component at some moment of the window."""
-    found: list[FaultRecord] = []
+) -> list[tuple[FaultRecord, Window]]:
+    """Return the faults that together took away a component during the window, each with the time of that."""
+    found: list[tuple[FaultRecord, Window]] = []
     disabling = [one for one in faults if (one.links or one.fault in OF_PROCESSES) and in_force(one).overlaps(window)]
     for at_s in {max(window.start_s, fault.injected_s) for fault in disabling}:
         active = [fault for fault in disabling if fault.injected_s <= at_s <= in_force(fault).end_s]
@@ -108,5 +116,7 @@ def _sufficient(
             hits = [(fault, hosts.intersection(hit_nodes(fault, component, nodes))) for fault in active]
             remaining = hosts.difference(*(hit for _, hit in hits))
             if len(remaining) <= (len(hosts) // 2 if component == "etcd" else 0):
-                found += [fault for fault, hit in hits if hit]
+                involved = [fault for fault, hit in hits if hit]
+                until_s = min([window.end_s, *(in_force(fault).end_s for fault in involved)])
+                found += [(fault, Window(at_s, until_s)) for fault in involved]
     return found

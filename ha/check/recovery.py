@@ -11,7 +11,7 @@
 
 A phase without a figure is None. If it applies, it is also named in one of two places:
 
-* `not_reached`: it did not end while the run observed it.
+* `not_reached`: it did not end before the run did, or before the end of the fault made it needless.
 * `not_observed`: the next fault hit the same component first, or the observer was blind.
 
 `watched_s` states for how long such a phase certainly had not ended. Events carry the time of observation, so a figure
@@ -50,9 +50,11 @@ from ha.history import (
     ObserverChange,
     Operation,
     PodChange,
+    ProcessRestart,
 )
 from ha.history.result import NodeRecord, Recovery, Window
 from ha.spec import PHASES
+from ha.spec.faults import INSTANT
 
 _EFFECT_S = 1.0
 """How long a fault may take until it is in effect."""
@@ -60,6 +62,7 @@ _BLIND_S = 0.3
 """A single poll that times out leaves the observer blind for less than this."""
 
 _WRITES_ONLY = ("first_write",)
+_SUCCESSIONS = ("raft_election", "controller_manager_takeover", "scheduler_takeover")
 _STORE_ONLY = ("raft_election", *_WRITES_ONLY)
 _PHASES_OF: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(
@@ -171,7 +174,21 @@ def _watched_until(injection: _Injection, phase: str, end_s: float) -> tuple[flo
     first = min(obstacles, default=None)
     if first is not None and first[0] < end_s:
         return first
-    return min(end_s, injection.events[-1].at_s), None
+    return (min(_needed_until_s(injection, phase), injection.events[-1].at_s) if end_s == inf else end_s), None
+
+
+def _needed_until_s(injection: _Injection, phase: str) -> float:
+    """Return when a phase became needless, because the fault ended. A leader that died must be replaced anyway."""
+    fault = injection.fault
+    if phase in _SUCCESSIONS and not fault.links and fault.fault != "pause":
+        return inf
+    own = [
+        one for one in injection.after() if isinstance(one, FaultEvent | ProcessRestart) and one.index == fault.index
+    ]
+    restarted_s = [one.at_s for one in own if isinstance(one, ProcessRestart)]
+    return max(
+        restarted_s or [one.at_s for one in own], default=fault.at_s + fault.took_s if fault.fault in INSTANT else inf
+    )
 
 
 def blind_windows(events: Iterable[Event], subject: str) -> list[Window]:
@@ -265,7 +282,8 @@ def _first_write(injection: _Injection) -> float | None:
     if not injection.writes:
         return None
     injected_s = injection.fault.at_s
-    effect_s = min([injected_s + _EFFECT_S, *(one.at_s for one in injection.later())])
+    next_s = (one.at_s for one in injection.injections if one.attested and one.at_s > injected_s + FLOOR_S / 2)
+    effect_s = min([injected_s + _EFFECT_S, *(at_s - FLOOR_S for at_s in next_s)])
     in_effect_s = injected_s + injection.fault.took_s
     outages = [
         outage

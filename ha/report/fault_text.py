@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from math import inf
 
-from ha.check.causes import in_force
+from ha.check.causes import in_force, is_crash
 from ha.history import MemberSample
-from ha.history.result import FaultRecord, Run
+from ha.history.result import FaultRecord, Run, Window
 from ha.report import text
+from ha.spec.faults import INSTANT
 
 _VICTIM_STATES: Mapping[str, str] = {
     "kill": "down",
@@ -40,6 +42,7 @@ _PLURALS = {
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven")
 _CLAUSES_SHOWN = 2
 _MOMENT_S = 0.05
+_LONG_S = 1.0
 
 
 def victim_state(fault: str) -> str:
@@ -54,14 +57,34 @@ def leader_node(run: Run, at_s: float) -> str | None:
     return None if latest is None else latest.node
 
 
-def describe(run: Run, faults: Sequence[FaultRecord]) -> str:
-    """Return what some faults did. Faults of one kind that were in force together share a clause."""
-    clauses = list(dict.fromkeys(_clause(run, together) for together in _grouped(faults)))
+def describe(run: Run, faults: Sequence[FaultRecord], window: Window | None = None) -> str:
+    """Return what some faults did. Faults of one kind that were in force together share a clause.
+
+    `window`: the outage or degradation that they caused. A fault that lasted for a small part of it gets its duration.
+    """
+    lasted_s: dict[str, float] = {}
+    for together in _grouped(faults):
+        clause = _clause(run, together)
+        lasted_s[clause] = lasted_s.get(clause, 0.0) + _lasted_s(together)
+    brief_s = 0.0 if window is None or window.length_s < _LONG_S else window.length_s / 2
+    clauses = [
+        f"{clause} for {text.seconds(length_s)}" if length_s < brief_s else clause
+        for clause, length_s in lasted_s.items()
+    ]
     more = f" (and {text.plural(len(clauses) - _CLAUSES_SHOWN, 'more fault')})" if clauses[_CLAUSES_SHOWN:] else ""
     return ", and ".join(clauses[:_CLAUSES_SHOWN]) + more
 
 
+def _lasted_s(together: Sequence[FaultRecord]) -> float:
+    """Return for how long faults were in force together. Crashes, restarts and resets have no such time."""
+    if is_crash(together[0]) or together[0].fault in (*INSTANT, "wipe-disk"):
+        return inf
+    spans = [in_force(fault) for fault in together]
+    return min(span.end_s for span in spans) - max(span.start_s for span in spans)
+
+
 def _grouped(faults: Sequence[FaultRecord]) -> Iterator[list[FaultRecord]]:
+    """Yield groups of faults. One that lasts much longer than the others of its group also stands alone."""
     rest = list(faults)
     while rest:
         together = [rest.pop(0)]
@@ -70,6 +93,9 @@ def _grouped(faults: Sequence[FaultRecord]) -> Iterator[list[FaultRecord]]:
             if is_alike and all(_are_simultaneous(fault, other) for other in together):
                 together.append(fault)
                 rest.remove(fault)
+        longest = max(together, key=lambda fault: in_force(fault).length_s)
+        if together[1:] and in_force(longest).length_s > 2 * _lasted_s(together):
+            yield [longest]
         yield together
 
 

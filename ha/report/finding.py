@@ -10,9 +10,10 @@ from collections.abc import Sequence
 from math import inf
 from typing import NamedTuple
 
-from ha.check.availability import FLOOR_S
+from ha.check.availability import FLOOR_S, PAUSE_S
 from ha.check.causes import causes, in_force
-from ha.check.summary import split_by_group
+from ha.check.reachability import hit_nodes
+from ha.check.summary import due_s, ended_s, split_by_group
 from ha.history import BackendChange, ComponentExit, MemberSample, NodeCondition, Operation
 from ha.history.result import DegradedWindow, FaultRecord, Result, Run, Window
 from ha.report import text
@@ -71,7 +72,7 @@ def partial_outage(run: Run) -> list[str]:
         return []
     outage = max(writes.windows, key=lambda window: window.end_s - window.start_s)
     sent = split_by_group(one for one in run.operations if outage.start_s <= one.invoked_s < outage.end_s)
-    served = [group for group, found in sent.items() if found and _stayed_available(found, writes.longest_s)]
+    served = [group for group, found in sent.items() if found and _stayed_available(run.result, group, found, outage)]
     if not served or "write" in served:
         return []
     clauses = [f"{text.enumeration([text.GROUPS[group] for group in served], 'and')} continued"]
@@ -83,9 +84,12 @@ def partial_outage(run: Run) -> list[str]:
     return clauses
 
 
-def _stayed_available(requests: Sequence[Operation], outage_s: float) -> bool:
-    """Report whether most requests succeeded without waiting for the end of the outage."""
-    prompt = sum(one.outcome == "ok" and (one.completed_s or inf) - one.invoked_s < outage_s / 2 for one in requests)
+def _stayed_available(result: Result, group: str, requests: Sequence[Operation], outage: Window) -> bool:
+    """Report whether a group had no long outage of its own, and most requests succeeded without waiting long."""
+    own = result.unavailability.get(group)
+    if own is not None and any(one.overlaps(outage) and one.length_s >= outage.length_s / 10 for one in own.windows):
+        return False
+    prompt = sum(one.outcome == "ok" and ended_s(one) - due_s(one) < outage.length_s / 2 for one in requests)
     return prompt >= _SERVED_SHARE * len(requests)
 
 
@@ -94,6 +98,26 @@ def unexplained_outages(run: Run) -> list[str]:
     worst = next((one for one, faults in _incidents(run) if not faults), None)
     clause = "" if worst is None or not run.result.faults else _unexplained(run, worst)
     return [clause] if clause and text.capitalized(clause) != finding(run) else []
+
+
+def lost_nodes(run: Run) -> list[str]:
+    """Return a clause if Nodes were marked NotReady although no fault hit their kubelets, or cut them off."""
+    result = run.result
+    since_s = min((fault.injected_s for fault in result.faults), default=inf)
+    hit = {node for fault in result.faults for node in hit_nodes(fault, "kubelet", result.nodes)}
+    lost_s: dict[str, float] = {}
+    for event in run.events:
+        if (
+            isinstance(event, NodeCondition)
+            and event.ready != "True"
+            and event.at_s > since_s
+            and event.node not in hit
+        ):
+            lost_s.setdefault(event.node, event.at_s)
+    if not lost_s:
+        return []
+    nodes = f"{len(lost_s)} other nodes were" if len(lost_s) > 1 else f"{next(iter(lost_s))} was"
+    return [f"{nodes} marked NotReady after {text.seconds(max(lost_s.values()) - since_s)}"]
 
 
 def _failure(run: Run) -> str:
@@ -108,13 +132,14 @@ def _failure(run: Run) -> str:
         return result.reason.removesuffix(".")
     checker = result.convicted_by[0]
     claim = next((claim for claim in result.claims if claim.checker == checker and claim.held is False), None)
-    faults: list[FaultRecord] = []
     if claim is not None and claim.at_s is not None:
         windows = [(group, one) for group, found in result.unavailability.items() for one in found.windows]
-        windows += [(group, one) for group, found in result.degradation.items() for one in found.episodes]
-        broken = ((g, one) for g, one in windows if one.start_s == claim.at_s and f" {g} " in claim.expectation)
-        faults = next((causes(run, group, window) for group, window in broken), [])
-    return _violation(result, checker) + (f"; {describe(run, faults)}" if faults else "")
+        episodes = [(group, one) for group, found in result.degradation.items() for one in found.episodes]
+        for group, window in windows if "outage" in claim.expectation else episodes:
+            is_measured = window.start_s == claim.at_s and f" {group} " in claim.expectation
+            if is_measured and (faults := causes(run, group, window)):
+                return f"{_violation(result, checker)}; {describe(run, faults, window)}"
+    return _violation(result, checker)
 
 
 def _violation(result: Result, checker: Checker) -> str:
@@ -136,12 +161,16 @@ def _cost(run: Run) -> str:
     incidents = _incidents(run)
     for incident, faults in incidents:
         if faults:
-            return f"{incident}: {describe(run, faults)}"
+            return f"{incident}: {describe(run, faults, incident.window)}"
     if incidents:
         return _unexplained(run, incidents[0][0])
     faults = [fault for fault in run.result.faults if fault.nodes and fault.attested]
     if not faults:
         return "No outage and no violation"
+    spans = [in_force(fault) for fault in faults]
+    requests = (Window(due_s(one), ended_s(one)) for one in run.operations)
+    if all(span.length_s > PAUSE_S for span in spans) and not any(r.overlaps(s) for r in requests for s in spans):
+        return f"No request was due while {describe(run, faults)}"
     bound_s = max((found.bound_s for found in run.result.unavailability.values()), default=0.0)
     limit = f" longer than {text.seconds(bound_s)}" if bound_s else ""
     return f"No outage{limit} while {describe(run, faults)}"

@@ -19,7 +19,7 @@ from rich.text import Text
 from ha.check.causes import in_force, is_crash
 from ha.history.result import Degradation, Recovery, Result, Run, Unavailability
 from ha.report import text
-from ha.report.finding import finding, partial_outage, unexplained_outages
+from ha.report.finding import finding, lost_nodes, partial_outage, unexplained_outages
 from ha.spec import PHASES
 
 LINES = 20
@@ -37,9 +37,9 @@ _VIOLATIONS_SHOWN = 3
 def summary(run: Run) -> Text:
     """What `ha run` prints: faults, outages, recovery, failed checks, report, and the verdict as the last line."""
     result = run.result
-    head = [*_row("fault", _faults(result)), *_row("clients", _clients(result))]
+    head = [*_row("fault", _wrapped(_faults(result))), *_row("clients", _wrapped(_clients(result)))]
     head += _row("in outage", [Text(clause) for clause in partial_outage(run)])
-    head += _row("also", [Text(line) for clause in unexplained_outages(run) for line in wrap(clause, _TEXT_COLUMNS)])
+    head += _row("also", _wrapped([Text(clause) for clause in (*unexplained_outages(run), *lost_nodes(run))]))
     tail = [
         *_row("checks", _check_lines(result)),
         *_row("report", [Text(f"{_short_path(result.run_dir)}/report.html")]),
@@ -62,6 +62,15 @@ def _row(label: str, lines: Sequence[Text]) -> Iterator[Text]:
     """Lines under a label in the left margin."""
     for number, line in enumerate(lines):
         yield Text.assemble((f"  {label if number == 0 else '':<10}", "dim"), line)
+
+
+def _wrapped(lines: Sequence[Text]) -> list[Text]:
+    """Break lines that would not fit beside the labels on 80 columns."""
+    return [
+        Text(part, line.style)
+        for line in lines
+        for part in wrap(line.plain, _TEXT_COLUMNS + 2, subsequent_indent="  ", break_on_hyphens=False)
+    ]
 
 
 def _faults(result: Result) -> list[Text]:
@@ -106,10 +115,12 @@ def _outage(found: Unavailability | None) -> str:
 
 
 def _recovery_lines(result: Result) -> list[Text]:
-    return [
+    lines = [
         Text(f"{text.seconds(row.taken_s):>8}  {text.PHASES[row.phase]}{row.note and ': '}{row.note}")
         for row in text.recovery_phases(result)
     ]
+    count = len(result.recoveries)
+    return [Text(f"the slowest after any of {count} faults:", "dim"), *lines] if lines and count > 1 else lines
 
 
 def _check_lines(result: Result) -> list[Text]:

@@ -332,9 +332,9 @@ def in_force_until_s(fault: FaultRecord, end_s: float) -> float:
 
 
 def restarts(found: Sequence[Restart]) -> str:
-    """``restarted by the kubelet after 0.15 s``: the last of some restarts. Empty without any."""
-    last = max(found, key=lambda restart: restart.after_s, default=None)
-    return "" if last is None else f"restarted by the {last.by} after {last.after_s:.2f} s"
+    """``restarted by the kubelet after 0.15 s``, or ``after 0.15 to 3.50 s``. Empty without any."""
+    times = dict.fromkeys(f"{pick(one.after_s for one in found):.2f}" for pick in (min, max) if found)
+    return f"restarted by the {found[0].by} after {' to '.join(times)} s" if found else ""
 
 
 # -- evidence: nested dictionaries that the worlds return ------------------------------------------------------

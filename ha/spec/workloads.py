@@ -120,3 +120,6 @@ def _check_degradation_limits(spec: Experiment, report: Report) -> None:
             report(f"{path}.percent", "sets no limit", allowed="at_most, at_least or both")
         elif percent.at_most is not None and (percent.at_least or 0) > percent.at_most:
             report(f"{path}.percent", "at_least is more than at_most", allowed="at_least <= at_most")
+        elif any(one.pace_per_s is None and group in WORKLOADS[one.type].operations for one in spec.workloads):
+            message = "clients without a rate send almost nothing during an outage, so its share would look small"
+            report(f"{path}.percent", message, allowed="workloads with a rate, or the limits longest and total")

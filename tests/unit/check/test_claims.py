@@ -148,3 +148,10 @@ def test_limits_of_degradation_count_outages_too(bad_every, bounds, holds):
     expect = Expect(degradation={"write": DegradationBounds(**bounds)})
     claims = evaluate(expect, unavailability(operations, 0, 60), [], degradation(operations, 0, 60))
     assert [claim.held for claim in claims] == [holds]
+
+
+def test_requests_that_are_not_slow_keep_a_limit_of_degradation():
+    operations = load(bad=(10, 10.7), outcome="ok", taking_s=0.7)
+    expect = Expect(degradation={"write": DegradationBounds(longest=Bound(at_most_s=0.3), slow_s=2)})
+    degraded = degradation(operations, 0, 60, slow_s={"write": 2})
+    assert [claim.held for claim in evaluate(expect, unavailability(operations, 0, 60), [], degraded)] == [True]

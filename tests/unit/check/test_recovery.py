@@ -275,3 +275,15 @@ def test_a_phase_is_not_observed_if_the_api_stays_away():
     blind = ObserverChange(at_s=12, subject="api", blind=True)
     recovery = one([NodeCondition(at_s=1, node=W1, ready="True"), inject(10, W1), blind])
     assert (recovery.not_reached, recovery.not_observed) == ([], {"node_not_ready": "no API server was ready"})
+
+
+def test_a_write_that_was_due_just_before_the_next_fault_belongs_to_it():
+    writes = [op("write", "a", 10.03, 10.04), op("write", "a", 10.199, 11.3)]
+    first, _ = recoveries([inject(10, W1), inject(10.2, CP1, index=1)], writes, NODES)
+    assert first.phases_s["first_write"] == pytest.approx(0.04)
+
+
+def test_an_election_is_awaited_only_while_the_leader_is_paused():
+    undo = FaultEvent(at_s=10.03, index=0, action="undo", fault="pause", target="x", nodes=[CP1])
+    recovery = one([member(1, CP1, 3, CP1), inject(10, CP1, fault="pause"), undo, member(20, CP2, 3, CP1)])
+    assert (recovery.not_reached, recovery.watched_s) == (["raft_election"], {"raft_election": pytest.approx(0.03)})

@@ -3,9 +3,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from ha.history import Operation
+from ha.history import NodeCondition, Operation
 from ha.history.result import Claim, Degradation, DegradedWindow, Restart, Result, Run, Unavailability, Window
-from ha.report.finding import finding, partial_outage, unexplained_outages
+from ha.report.finding import finding, lost_nodes, partial_outage, unexplained_outages
 from tests.unit.report.sample import CONTROL_PLANES, KILL_S, sample
 
 RUN = sample()
@@ -99,7 +99,8 @@ def test_an_outage_after_the_recovery_is_not_blamed_on_the_fault() -> None:
 def test_a_long_degradation_comes_before_a_short_outage() -> None:
     window = DegradedWindow(KILL_S, KILL_S + 40, 800, 268, 0)
     degraded = Degradation(longest_s=40, total_s=40, share=0.335, windows=[window], episodes=[window], slow_s=0.1)
-    run = changed(degradation={"write": degraded}, unavailability={"write": outage(0.209)})
+    fault = msgspec.structs.replace(RUN.result.faults[0], undone_s=KILL_S + 48)
+    run = changed(faults=[fault], degradation={"write": degraded}, unavailability={"write": outage(0.209)})
     assert finding(run) == "34 % of writes failed for 40.0 s: the etcd leader's node was down"
 
 
@@ -180,3 +181,32 @@ def test_requests_that_wait_for_the_end_of_an_outage_count_as_unavailable() -> N
     )
     run = changed(unavailability={"write": outage(5.0)})
     assert partial_outage(msgspec.structs.replace(run, operations=[read])) == []
+
+
+def test_a_group_with_an_outage_of_its_own_did_not_continue() -> None:
+    served = Operation(
+        workload="w", client=0, type="service", key="k", invoked_s=KILL_S + 4, completed_s=KILL_S + 4.01, outcome="ok"
+    )
+    run = changed(unavailability={"write": outage(5.0), "service": outage(3.0)})
+    assert partial_outage(msgspec.structs.replace(run, operations=[served])) == []
+
+
+def test_a_brief_fault_in_a_long_degradation_has_its_own_duration() -> None:
+    long = msgspec.structs.replace(RUN.result.faults[0], fault="stop", nodes=[CP1])
+    brief = msgspec.structs.replace(long, index=1, nodes=[CP3], injected_s=KILL_S + 0.2, undone_s=KILL_S + 0.4)
+    window = DegradedWindow(KILL_S, KILL_S + 8, 90, 30, 0)
+    degraded = Degradation(longest_s=8, total_s=8, share=1 / 3, windows=[window], episodes=[window], slow_s=0.1)
+    assert finding(changed(faults=[long, brief], degradation={"write": degraded})).endswith(
+        f"for 8.00 s: {CP1} was stopped, and two of three etcd members were stopped for 200 ms"
+    )
+
+
+def test_a_fault_without_any_request_is_not_called_harmless() -> None:
+    run = msgspec.structs.replace(changed(unavailability=NO_OUTAGE), operations=[])
+    assert finding(run) == "No request was due while the etcd leader's node was down"
+
+
+def test_nodes_that_no_fault_hit_are_reported_if_they_are_lost() -> None:
+    assert lost_nodes(RUN) == []
+    events = [*RUN.events, NodeCondition(at_s=KILL_S + 5, node="worker-1", ready="Unknown")]
+    assert lost_nodes(msgspec.structs.replace(RUN, events=events)) == ["worker-1 was marked NotReady after 5.00 s"]
