@@ -27,6 +27,7 @@ VOCABULARY: list[tuple[int, FaultName]] = [
     (5, "kill"),
     (4, "pause"),
     (2, "restart"),
+    (1, "stop"),
     (5, "partition"),
     (1, "reset"),
     (2, "delay"),

@@ -107,7 +107,9 @@ class _Tree:
     def _recovered_at_s(self, path: Path) -> float:
         unit = unit_s(path.past.topology)
         ends_s = (
-            fault.at_s + (fault.for_s or 0.0) + unit * (5 if fault.fault in ("kill", "wipe-disk", "restart") else 1)
+            fault.at_s
+            + (fault.for_s or 0.0)
+            + unit * (5 if fault.fault in ("kill", "stop", "wipe-disk", "restart") else 1)
             for fault in path.scenario().experiment.faults
         )
         return max(ends_s, default=0.0)

@@ -25,6 +25,7 @@ from ha.spec import (
     rules,
 )
 from ha.spec.faults import FAULT_KINDS, INSTANT
+from ha.spec.limits import CLOSED_LOOP_PER_S, MAX_FAULTS, MAX_REQUESTS
 from ha.spec.timings import PRESETS
 
 NAMES = st.from_regex(r"[a-z0-9]([-a-z0-9]{0,40}[a-z0-9])?", fullmatch=True)
@@ -96,7 +97,7 @@ def faults(draw: st.DrawFn, target: Target, load_s: float) -> Fault:
     name = draw(st.sampled_from([name for name, kind in FAULT_KINDS.items() if kind.min_nodes == 1]))
     at_s = draw(durations(load_s / 2))
     for_s = None if name in INSTANT else draw(durations(load_s / 2))
-    every_s = draw(st.none() | durations(load_s, (for_s or 0) + 0.001))
+    every_s = draw(st.none() | durations(load_s, max((for_s or 0) + 0.001, load_s / (MAX_FAULTS // 10))))
     given = [*FAULT_KINDS[name].required, *(field for field in FAULT_KINDS[name].optional if draw(st.booleans()))]
     own = {attribute: draw(values) for attribute, values in (FIELDS_OF_FAULT[field] for field in given)}
     if FAULT_KINDS[name].disk:
@@ -110,7 +111,10 @@ def faults(draw: st.DrawFn, target: Target, load_s: float) -> Fault:
 def experiments(draw: st.DrawFn) -> Experiment:
     """Draw an experiment that mostly fits `topologies`."""
     load_s = draw(durations(86400, 1))
-    rates = st.none() | st.integers(1, 10000) | st.floats(1e-9, 10000)
+    most_per_s = min(10000, int(MAX_REQUESTS / load_s))
+    rates = st.integers(1, most_per_s) | st.floats(1e-9, most_per_s)
+    if most_per_s >= CLOSED_LOOP_PER_S:
+        rates = st.none() | rates
     targets = draw(st.lists(TARGETS, max_size=6, unique_by=lambda target: target.select))
     hit = [draw(faults(target, load_s)) for target in targets]
     recovery = draw(st.dictionaries(st.sampled_from(["raft_election", "first_write"]), BOUNDS)) if hit else {}
