@@ -7,6 +7,7 @@
 * A *wait* is a part of a gap in which a request was due or outstanding. It counts from when the request was due, also
   if no client was free to send it. A request no longer counts once a later one has succeeded: a server that answers
   others is not down. A wait continues from a failure to the next failure, unless no request is due for `PAUSE_S`.
+  Clients that mix reads and writes send either kind at random. Their wait continues while all their requests fail.
 * The rest of a gap is unknown. Parts of over `PAUSE_S` are reported as *unobserved*.
 * A wait is an *outage* if it is longer than a threshold: ten times the median of all waits, but at least the floor of
   the group and at most `CEILING_S`. The median is used because faults must not move the threshold that detects them.
@@ -50,10 +51,15 @@ def unavailability(
 
     With `medians` 0, the threshold is always the floor.
     """
-    return {
-        group: _measure(requests, start_s, end_s, floor_s(group), medians)
-        for group, requests in requests_by_group(operations, start_s, end_s).items()
-    }
+    groups, interval = requests_by_group(operations, start_s, end_s), Window(start_s, end_s)
+    found = {group: _measure(requests, interval, floor_s(group), medians) for group, requests in groups.items()}
+    for group, other in (("write", "read"), ("read", "write")):
+        if group in found and found[group].unobserved and other in found:
+            workloads = {request.workload for request in groups[group]}
+            mixed = [*groups[group], *(request for request in groups[other] if request.workload in workloads)]
+            all_failed = _measure(mixed, interval, FLOOR_S, medians).windows
+            found[group] = _measure(groups[group], interval, FLOOR_S, medians, all_failed)
+    return found
 
 
 def floor_s(group: str) -> float:
@@ -72,14 +78,18 @@ def _is_serializable(operation: Operation) -> bool:
     return isinstance(request, Range) and request.serializable
 
 
-def _measure(requests: Sequence[Operation], start_s: float, end_s: float, floor: float, medians: int) -> Unavailability:
+def _measure(
+    requests: Sequence[Operation], interval: Window, floor: float, medians: int, all_failed: Sequence[Window] = ()
+) -> Unavailability:
+    """`all_failed`: the outages of all requests of the same clients, whatever their group."""
+    start_s, end_s = interval.start_s, interval.end_s
     successes = sorted((o for o in requests if o.outcome == "ok"), key=ended_s)
     in_time = sum(ended_s(o) <= end_s for o in successes)
     successes = successes[: in_time + 1]
     ends_s = [ended_s(o) for o in successes]
     is_closed = len(successes) > in_time
     gaps = [Window(*pair) for pair in pairwise([start_s, *ends_s] if is_closed else [start_s, *ends_s, end_s])]
-    waits = [list(_waits(gap, pending, floor)) for gap, pending in _pending(gaps, successes, requests)]
+    waits = [_joined(_waits(gap, pending, floor), all_failed) for gap, pending in _pending(gaps, successes, requests)]
     lengths_s = [wait.length_s for of_gap in waits for wait in of_gap]
     median_s = median(lengths_s) if len(lengths_s) >= _MIN_WAITS else 0.0
     threshold_s = min(max(floor, medians * median_s), CEILING_S)
@@ -138,6 +148,17 @@ def _waits(gap: Window, pending: Sequence[Operation], floor: float) -> Iterator[
         end_s = gap.end_s
     if end_s > start_s:
         yield Window(start_s, end_s)
+
+
+def _joined(waits: Iterable[Window], all_failed: Sequence[Window]) -> list[Window]:
+    """Join the waits of one gap that lie in the same outage of all requests."""
+    joined: list[Window] = []
+    for wait in waits:
+        if joined and any(one.start_s <= joined[-1].end_s and wait.start_s <= one.end_s for one in all_failed):
+            joined[-1] = Window(joined[-1].start_s, wait.end_s)
+        else:
+            joined.append(wait)
+    return joined
 
 
 def _pauses(gap: Window, waits: Sequence[Window]) -> Iterator[Window]:

@@ -84,6 +84,13 @@ def test_quick_failures_of_a_slow_client_are_one_outage():
     assert measure([*steady(0, 2, 0.5), *refused, *steady(6.5, 10, 0.5)]).windows == [Window(2.0, pytest.approx(6.001))]
 
 
+@pytest.mark.parametrize(("reads", "longest_s"), [("fail", 4.004), ("ok", 0.504)])
+def test_an_outage_of_writes_continues_while_the_reads_of_the_same_clients_fail(reads, longest_s):
+    between = [op("read", "a", 2.6 + i / 10, 2.601 + i / 10, reads, error="refused") for i in range(29)]
+    failed = writes((2, 2.5), (5.5, 6), outcome="info")
+    assert measure([*steady(0, 2), *failed, *between, *steady(6, 10)]).longest_s == pytest.approx(longest_s)
+
+
 def test_a_stuck_request_counts_only_until_a_later_one_succeeds():
     assert measure(steady(0, 10, 0.5) + writes((2.1, 9.0), outcome="info")).windows == [Window(2.1, 2.504)]
 
