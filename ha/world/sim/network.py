@@ -38,6 +38,10 @@ class SimStream(trio.abc.HalfCloseableStream):
         if self._closed:
             raise trio.ClosedResourceError("this stream was closed")
 
+    def is_readable(self) -> bool:
+        """Report whether receiving would not block: there is data, or the stream has ended."""
+        return self._closed or self.receiving.is_readable()
+
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()
         if self._is_sending:

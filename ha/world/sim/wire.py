@@ -351,6 +351,9 @@ class Pipe:
             self._reader = trio.lowlevel.current_task()
             await trio.lowlevel.wait_task_rescheduled(self._abort)
 
+    def is_readable(self) -> bool:
+        return bool(self._arrived) or self._is_reset
+
     def unread(self, data: bytes) -> None:
         """Put back the end of what `take` has just returned."""
         self._arrived.appendleft(data)

@@ -241,17 +241,15 @@ async def test_connections_are_reused_but_not_shared(autojump_clock: MockClock) 
 
 
 async def test_get_on_a_closed_pooled_connection_is_retried(autojump_clock: MockClock) -> None:
-    async with scripted([OK], [OK]) as s:
+    async with scripted([OK, b""], [OK]) as s:
         await s.client.request("GET", "/", timeout_s=1)
-        await trio.sleep(1)
         assert (await s.client.request("GET", "/", timeout_s=1)).body == b"ok"
         assert s.connections == 2
 
 
 async def test_get_is_retried_only_once(autojump_clock: MockClock) -> None:
-    async with scripted([OK], [b""], [OK]) as s:
+    async with scripted([OK, b""], [b""], [OK]) as s:
         await s.client.request("GET", "/", timeout_s=1)
-        await trio.sleep(1)
         with pytest.raises(http.ConnectionLost):
             await s.client.request("GET", "/", timeout_s=1)
         assert s.connections == 2
@@ -266,9 +264,8 @@ async def test_get_is_not_retried_after_the_response_has_begun(autojump_clock: M
 
 
 async def test_post_on_a_closed_pooled_connection_is_not_retried(autojump_clock: MockClock) -> None:
-    async with scripted([OK], [OK]) as s:
+    async with scripted([OK, b""], [OK]) as s:
         await s.client.request("GET", "/", timeout_s=1)
-        await trio.sleep(1)
         with pytest.raises(http.ConnectionLost) as caught:
             await s.client.request("POST", "/", timeout_s=1)
         assert not caught.value.definite
@@ -302,7 +299,7 @@ async def test_connection_is_not_reused_after_a_long_idle_time(autojump_clock: M
 async def test_readable_idle_connection_is_not_reused(autojump_clock: MockClock) -> None:
     async with scripted([OK], [OK]) as s:
         await s.client.request("POST", "/", timeout_s=1)
-        s.client._idle[0].stream.is_readable = lambda: True  # type: ignore[attr-defined]
+        await trio.sleep(1)  # the server closes the connection
         await s.client.request("POST", "/", timeout_s=1)
         assert s.connections == 2
 
