@@ -3,7 +3,7 @@
 * A *success* is an operation that ended ok. A refusal, such as that of a cas over an old revision, does not count,
   because a server may refuse without the store. Serializable reads are ignored: any member answers them from memory.
 * A *gap* lies between two consecutive successes. The last one ends with the measured interval, or with a later success
-  that was requested within it. No outage is longer than its gap.
+  that was requested within it.
 * A *wait* is a part of a gap in which a request was due or outstanding. It counts from when the request was due, also
   if no client was free to send it. A request no longer counts once a later one has succeeded: a server that answers
   others is not down. A wait continues from a failure to the next failure, unless no request is due for `PAUSE_S`.
@@ -16,15 +16,15 @@
 * A rollout or a replacement lasts until its Pods are ready. That takes a fraction of a second on a healthy cluster, so
   the threshold is always `CEILING_S`. The outage shows how long no client got new Pods.
 
-A wait includes the latency of the success that ends it. So outages are a lower bound of what clients suffered, and gaps
-are an upper bound. A limit that lies between the two was not tested.
+A wait includes the latency of the success that ends it. So outages are a lower bound of what clients suffered. The
+upper bound is a gap plus the latency of the success before it. A limit that lies between the two was not tested.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from math import inf
 from statistics import median
 
@@ -94,13 +94,16 @@ def _measure(
     median_s = median(lengths_s) if len(lengths_s) >= _MIN_WAITS else 0.0
     threshold_s = min(max(floor, medians * median_s), CEILING_S)
     outages = [wait for of_gap in waits for wait in of_gap if wait.length_s > threshold_s]
+    # A response may be late, so a success proves service only from its invocation on.
+    served_s = accumulate((success.invoked_s for success in successes), max, initial=start_s)
+    longest_possible_s = max(gap.end_s - since_s for gap, since_s in zip(gaps, served_s, strict=False))
     return Unavailability(
         longest_s=max((outage.length_s for outage in outages), default=0.0),
         total_s=sum(outage.length_s for outage in outages),
         windows=outages,
         open_ended=not is_closed and bool(outages) and outages[-1].start_s >= gaps[-1].start_s,
         threshold_s=threshold_s,
-        longest_possible_s=max((gap.length_s for gap in gaps if gap.length_s > floor), default=0.0),
+        longest_possible_s=longest_possible_s if longest_possible_s > floor else 0.0,
         total_possible_s=sum(gap.length_s for gap in gaps if gap.length_s > threshold_s),
         unobserved=[pause for gap, of_gap in zip(gaps, waits, strict=True) for pause in _pauses(gap, of_gap)],
     )

@@ -256,8 +256,8 @@ def _last_of(names: set[str], seen: Iterator[tuple[float, str]]) -> float | None
 def _raft_election(injection: _Injection) -> float | None:
     members: dict[str, MemberSample] = {}
     for event in injection.before():
-        if isinstance(event, MemberSample) and event.reachable:
-            members[event.member] = event
+        if isinstance(event, MemberSample):
+            members[event.member] = event  # that of an unreachable member names neither term nor leader
     term = max((sample.term or 0 for sample in members.values()), default=0)
     leader = next((sample.leader for sample in members.values() if sample.term == term and sample.leader), None)
     if leader is None or leader not in members or members[leader].node not in injection.hits("etcd"):

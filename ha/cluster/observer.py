@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Literal
 
 import msgspec
@@ -52,6 +53,8 @@ from ha.kube.selectors import budget_selector
 from ha.world import Address, Host
 
 _TIMEOUT_S = 0.25
+_BACKOFF_MAX_S = 0.2
+"""After a failed watch. It bounds how late a change is seen."""
 _DIGESTS_POLL_S = 1.0
 """Digests are polled less often, because members keep them for longer than that."""
 _CLOSE_POLLS = 3
@@ -110,10 +113,11 @@ class Observer:
             leases, nodes, pods = map(MergedWatch, (self._lease_changed, self._node_changed, self._pod_changed))
             for node, address in self._plan.api_servers.items():
                 client = self._client(address)
+                informer = partial(Informer, client, host=self._host, backoff_max_s=_BACKOFF_MAX_S)
                 informers = [
-                    Informer(client, LEASE, namespace="kube-system", on_change=leases.update, host=self._host),
-                    Informer(client, NODE, on_change=nodes.update, host=self._host),
-                    Informer(client, POD, on_change=pods.update, host=self._host),
+                    informer(LEASE, namespace="kube-system", on_change=leases.update),
+                    informer(NODE, on_change=nodes.update),
+                    informer(POD, on_change=pods.update),
                 ]
                 nursery.start_soon(self._observe_api_server, node, address, client, informers)
             if self._plan.endpoint is not None:
@@ -179,7 +183,7 @@ class Observer:
     async def _observe_api_server(
         self, node: str, address: Address, api: KubeClient, informers: Sequence[Informer]
     ) -> None:
-        """Poll /readyz. Watch again whenever the server becomes ready: old watches may be silent, or backing off."""
+        """Poll /readyz. Watch again whenever the server becomes ready, because old watches may be silent."""
         client = Client(self._host.net, address)
         await self._wait_readiness(node, client, ready=True)
         while True:

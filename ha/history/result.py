@@ -84,7 +84,7 @@ class Unavailability(msgspec.Struct, frozen=True, kw_only=True):
     threshold_s: float | None = None
     """Only windows above this length count."""
     longest_possible_s: float | None = None
-    """The longest time between two successes. No outage was longer, even while no request was due."""
+    """The longest time from the invocation of a success to the next success. No outage was longer, seen or not."""
     total_possible_s: float | None = None
     """The same bound for `total_s`."""
     unobserved: list[Window] = []

@@ -9,7 +9,7 @@ callers must be level-triggered, and guard their writes with preconditions.
   reports the differences.
 * A silent watch ends by its timeout (`watch_s`), or by `KubeClient.reset`. The timeout has jitter, so that the watches
   of many clients do not end together.
-* After a failure it backs off, with jitter and up to `_BACKOFF_MAX_S`. The first response resets the back-off.
+* After a failure it backs off, with jitter and up to `backoff_max_s`. The first response resets the back-off.
 
 Do not modify objects in the copy: they are shared.
 """
@@ -50,6 +50,7 @@ class Informer:
         field_selector: str = "",
         on_change: OnChange | None = None,
         watch_s: float = 60.0,
+        backoff_max_s: float = _BACKOFF_MAX_S,
     ) -> None:
         self.kind = kind
         self.synced = trio.Event()
@@ -60,6 +61,7 @@ class Informer:
         self._field_selector = field_selector
         self._on_change = on_change
         self._watch_s = watch_s
+        self._backoff_max_s = backoff_max_s
         self._objects: dict[Key, Object] = {}
         self._backoff_s = 0.0
 
@@ -159,7 +161,7 @@ class Informer:
             self._on_change(old, new)
 
     async def _back_off(self, error: Exception | None) -> None:
-        self._backoff_s = min(max(self._backoff_s * 2, _BACKOFF_MIN_S), _BACKOFF_MAX_S)
+        self._backoff_s = min(max(self._backoff_s * 2, _BACKOFF_MIN_S), self._backoff_max_s)
         if error is not None:
             self._host.log("list or watch failed", kind=self.kind.plural, error=str(error), backoff_s=self._backoff_s)
         await trio.sleep(self._backoff_s * self._host.random.uniform(0.5, 1.0))

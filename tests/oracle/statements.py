@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from itertools import pairwise
 
-from ha.history import ComponentExit, PhaseEvent
+from ha.history import ComponentExit, FaultEvent, PhaseEvent
 from ha.report.finding import finding
 from tests.oracle.cases import POLL_S
 from tests.oracle.truth import STEP_S
@@ -31,7 +31,10 @@ def false_statements(truth):
 
 def _load(truth):
     start_s = next(e.at_s for e in truth.run.events if isinstance(e, PhaseEvent) and e.phase == "faults")
-    return start_s, start_s + truth.scenario.experiment.duration_s
+    # An injection or an undo that has begun is completed, and the load goes on meanwhile.
+    end_s = start_s + truth.scenario.experiment.duration_s
+    steps = (e for e in truth.run.events if isinstance(e, FaultEvent) and e.at_s < end_s - 1e-9)
+    return start_s, max([end_s, *(step.at_s + step.took_s for step in steps)])
 
 
 def _writes(truth):
@@ -59,10 +62,9 @@ def _faults_held(truth):
         victims = [tuple(process.split("/")) for process in fault.processes]
         for restart in fault.restarts:
             victim, at_s = tuple(restart.process.split("/")), fault.injected_s + restart.after_s
-            # A process exists while it starts, which takes up to half a second. A pause prolongs that.
             ran = [s for s in truth.between(fault.injected_s + _EPSILON_S, at_s - _EPSILON_S) if s.works(*victim)]
             is_back = any(victim in state.running for state in truth.between(at_s - _EPSILON_S, at_s + _EPSILON_S))
-            if not is_back or len(ran) * STEP_S > 0.5 * len(faults):
+            if not is_back or ran:
                 yield f"{restart} does not match when it ran"
         if fault.fault == "kill" and victims:
             continue
@@ -86,7 +88,8 @@ def _outages_real(truth):
     """A reported outage has no success in it, and the cluster was broken during it or shortly before."""
     found = truth.run.result.unavailability.get("write")
     for window in found.windows if found else []:
-        if any(o.outcome == "ok" and window.start_s < o.completed_s < window.end_s for o in _writes(truth)):
+        successes = (o for o in _writes(truth) if o.outcome == "ok" and o.invoked_s < _load(truth)[1] - 1e-9)
+        if any(window.start_s < o.completed_s < window.end_s for o in successes):
             yield f"a write succeeded in the outage {window}"
         if all(map(truth.is_intact, truth.between(window.end_s - _SETTLE_S, window.end_s))):
             yield f"the outage {window} lasts more than {_SETTLE_S} s beyond the repair"
@@ -133,13 +136,13 @@ _LOGGED = {
 }
 
 
-def _phase_ends_s(truth, phase, fault):
-    """The true times at which a phase may have ended, since the injection."""
+def _phase_ends_s(truth, phase, fault, early_s=0):
+    """The true times at which a phase may have ended, since the injection or up to `early_s` before it."""
     if phase == "first_write":
         ends_s = [o.completed_s for o in _writes(truth) if o.outcome == "ok"]
     else:
         ends_s = [at_s for at_s, _ in truth.logged(*_LOGGED[phase])]
-    return sorted(at_s - fault.injected_s for at_s in ends_s if at_s > fault.injected_s)
+    return sorted(at_s - fault.injected_s for at_s in ends_s if at_s > fault.injected_s - early_s)
 
 
 def _phases(truth):
@@ -149,7 +152,8 @@ def _phases(truth):
         for phase in _LOGGED:
             ends_s, taken_s = _phase_ends_s(truth, phase, fault), recovery.phases_s[phase]
             # The observer is late by a poll, or by one that timed out. A new leader logs after its write.
-            if taken_s is not None and not any(-_EPSILON_S <= taken_s - s <= 0.25 + 2 * POLL_S for s in ends_s[:2]):
+            seen_s = _phase_ends_s(truth, phase, fault, POLL_S)[:2]
+            if taken_s is not None and not any(-_EPSILON_S <= taken_s - s <= 0.25 + 2 * POLL_S for s in seen_s):
                 yield f"{phase} after fault {fault.index} took {taken_s:.2f} s, but the logs have {ends_s}"
             if any(s < recovery.watched_s.get(phase, 0) - 0.25 - 2 * POLL_S for s in ends_s):
                 yield f"{phase} after fault {fault.index} did not happen, but the logs have {ends_s}"

@@ -17,12 +17,13 @@ class State(NamedTuple):
     """Processes are (node, name). `hung`: the members whose disk hangs."""
 
     running: frozenset
+    starting: frozenset
     frozen: frozenset
     cut: frozenset
     hung: frozenset
 
     def works(self, node, process):
-        return (node, process) in self.running and (node, process) not in self.frozen
+        return (node, process) in self.running and (node, process) not in self.frozen | self.starting
 
     def connects(self, a, b):
         return (a, b) not in self.cut and (b, a) not in self.cut
@@ -48,6 +49,7 @@ class Truth:
             powered = {node for node in self.nodes if world.address(node) not in world.wire._silent}
             state = State(
                 running,
+                frozenset(name for name, process in world._processes.items() if process.is_starting),
                 frozenset((node, name) for node in self.nodes for name in world.paused(node)),
                 frozenset(link for link in permutations(powered, 2) if world.wire.is_cut(*map(world.address, link))),
                 frozenset(

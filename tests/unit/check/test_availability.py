@@ -45,7 +45,7 @@ def test_total_and_longest_cover_all_outages():
     assert len(found.windows) == 2
     assert found.total_s == pytest.approx(0.604 + 1.5)
     assert found.longest_s == pytest.approx(1.5), "no request was due in the 0.3 s after the last failure"
-    assert found.longest_possible_s == pytest.approx(1.85)
+    assert found.longest_possible_s == pytest.approx(1.854)
 
 
 def test_outage_at_the_end_of_the_load_is_open_ended():
@@ -56,7 +56,7 @@ def test_outage_at_the_end_of_the_load_is_open_ended():
 def test_time_without_requests_is_unknown():
     found = measure(steady(0, 3) + steady(7, 10))
     assert (found.windows, found.unobserved) == ([], [Window(pytest.approx(2.954), 7.0)])
-    assert found.longest_possible_s == pytest.approx(4.05)
+    assert found.longest_possible_s == pytest.approx(4.054)
 
 
 def test_slow_operation_among_fast_ones_is_no_outage():
@@ -89,6 +89,11 @@ def test_an_outage_of_writes_continues_while_the_reads_of_the_same_clients_fail(
     between = [op("read", "a", 2.6 + i / 10, 2.601 + i / 10, reads, error="refused") for i in range(29)]
     failed = writes((2, 2.5), (5.5, 6), outcome="info")
     assert measure([*steady(0, 2), *failed, *between, *steady(6, 10)]).longest_s == pytest.approx(longest_s)
+
+
+def test_a_late_response_does_not_hide_the_length_of_an_outage():
+    found = measure([*steady(0, 2), *writes((2, 4), (2.05, 6)), *steady(6, 10)])
+    assert (found.longest_s, found.longest_possible_s) == (2, 4)
 
 
 def test_a_stuck_request_counts_only_until_a_later_one_succeeds():

@@ -287,3 +287,8 @@ def test_an_election_is_awaited_only_while_the_leader_is_paused():
     undo = FaultEvent(at_s=10.03, index=0, action="undo", fault="pause", target="x", nodes=[CP1])
     recovery = one([member(1, CP1, 3, CP1), inject(10, CP1, fault="pause"), undo, member(20, CP2, 3, CP1)])
     assert (recovery.not_reached, recovery.watched_s) == (["raft_election"], {"raft_election": pytest.approx(0.03)})
+
+
+def test_the_leader_that_an_unreachable_member_once_named_is_forgotten():
+    events = [member(1, CP1, 1, CP1), member(2, CP1, None, None, reachable=False), inject(10, CP1)]
+    assert one([*events, member(10.01, CP2, 2, CP1)]).phases_s["raft_election"] is None
