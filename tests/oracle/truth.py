@@ -41,23 +41,35 @@ class Truth:
 
     def _begin(self, world, _steering):
         self.logs = world.logs
-        world._nursery.start_soon(self._sample, world)
+        send_signal = world.send_signal
 
-    async def _sample(self, world):
+        def signal_and_sample(*arguments):
+            """Between two faults a process may work for less than a step."""
+            signalled = send_signal(*arguments)
+            self._sample(world)
+            return signalled
+
+        world.send_signal = signal_and_sample
+        world._nursery.start_soon(self._keep_sampling, world)
+
+    async def _keep_sampling(self, world):
         while True:
-            running = frozenset((node, one.name) for node in self.nodes for one in world.running(node))
-            powered = {node for node in self.nodes if world.address(node) not in world.wire._silent}
-            state = State(
-                running,
-                frozenset(name for name, process in world._processes.items() if process.is_starting),
-                frozenset((node, name) for node in self.nodes for name in world.paused(node)),
-                frozenset(link for link in permutations(powered, 2) if world.wire.is_cut(*map(world.address, link))),
-                frozenset(
-                    one.disturbance.node for one in world.disturbances.imposed if isinstance(one.disturbance, SlowDisk)
-                ),
-            )
-            self.samples.append((trio.current_time(), state))
+            self._sample(world)
             await trio.sleep(STEP_S)
+
+    def _sample(self, world):
+        running = frozenset((node, one.name) for node in self.nodes for one in world.running(node))
+        powered = {node for node in self.nodes if world.address(node) not in world.wire._silent}
+        state = State(
+            running,
+            frozenset(name for name, process in world._processes.items() if process.is_starting),
+            frozenset((node, name) for node in self.nodes for name in world.paused(node)),
+            frozenset(link for link in permutations(powered, 2) if world.wire.is_cut(*map(world.address, link))),
+            frozenset(
+                one.disturbance.node for one in world.disturbances.imposed if isinstance(one.disturbance, SlowDisk)
+            ),
+        )
+        self.samples.append((trio.current_time(), state))
 
     def between(self, start_s, end_s):
         return [state for at_s, state in self.samples if start_s <= at_s <= end_s]
