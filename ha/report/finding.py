@@ -162,9 +162,11 @@ def _cost(run: Run) -> str:
     for incident, faults in incidents:
         if faults:
             return f"{incident}: {describe(run, faults, incident.window)}"
-    if incidents:
-        return _unexplained(run, incidents[0][0])
     faults = [fault for fault in run.result.faults if fault.nodes and fault.attested]
+    since_s = min((fault.injected_s for fault in faults), default=0.0)
+    later = next((incident for incident, _ in incidents if incident.window.end_s > since_s), None)
+    if later is not None:
+        return _unexplained(run, later)
     if not faults:
         return "No outage and no violation"
     spans = [in_force(fault) for fault in faults]
@@ -198,7 +200,8 @@ def _unexplained(run: Run, incident: _Incident) -> str:
     spans = [in_force(fault) for fault in run.result.faults if fault.nodes]
     moments = [(span.start_s, "began") for span in spans] + [(span.end_s, "ended") for span in spans]
     at_s, what = max((moment for moment in moments if moment[0] <= start_s), default=(None, ""))
-    when = "without a fault" if at_s is None else f"{text.seconds(start_s - at_s)} after {article} fault {what}"
+    early = "before the first fault" if spans else "without a fault"
+    when = early if at_s is None else f"{text.seconds(start_s - at_s)} after {article} fault {what}"
     return ", ".join(filter(None, (str(incident), when, _observed(run, incident.window))))
 
 

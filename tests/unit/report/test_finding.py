@@ -210,3 +210,9 @@ def test_nodes_that_no_fault_hit_are_reported_if_they_are_lost() -> None:
     assert lost_nodes(RUN) == []
     events = [*RUN.events, NodeCondition(at_s=KILL_S + 5, node="worker-1", ready="Unknown")]
     assert lost_nodes(msgspec.structs.replace(RUN, events=events)) == ["worker-1 was marked NotReady after 5.00 s"]
+
+
+def test_an_outage_before_the_first_fault_is_not_the_finding() -> None:
+    run = changed(unavailability={"read": msgspec.structs.replace(outage(0.13), windows=[Window(3, 3.13)])})
+    assert finding(run) == "No outage longer than 130 ms while the etcd leader's node was down"
+    assert unexplained_outages(run) == ["reads stopped for 130 ms, before the first fault"]
