@@ -202,6 +202,8 @@ def _unexplained(run: Run, incident: _Incident) -> str:
     at_s, what = max((moment for moment in moments if moment[0] <= start_s), default=(None, ""))
     early = "before the first fault" if spans else "without a fault"
     when = early if at_s is None else f"{text.seconds(start_s - at_s)} after {article} fault {what}"
+    active = [one for one in run.result.faults if one.nodes and one.injected_s <= start_s < in_force(one).end_s]
+    when += f" ({describe(run, active)})" if active else ""
     return ", ".join(filter(None, (str(incident), when, _observed(run, incident.window))))
 
 
@@ -212,7 +214,9 @@ def _observed(run: Run, window: Window) -> str:
     if any((sample.term or 0) > term for sample in samples if sample.at_s <= window.end_s + FLOOR_S):
         return "during an etcd election"
     for event in run.events:
-        if not window.start_s <= event.at_s <= window.end_s:
+        # A Service loses its endpoints a moment after their Nodes are marked.
+        lead_s = PAUSE_S if isinstance(event, NodeCondition) else 0.0
+        if not window.start_s - lead_s <= event.at_s <= window.end_s:
             continue
         if isinstance(event, ComponentExit):
             return f"when {event.process} on {event.node} exited"

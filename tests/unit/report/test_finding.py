@@ -86,14 +86,14 @@ def test_no_outage_is_claimed_only_for_the_time_that_was_observed() -> None:
 
 
 def test_an_outage_after_the_recovery_is_not_blamed_on_the_fault() -> None:
-    later = Window(KILL_S + 4, KILL_S + 4.65)
+    later, when = Window(KILL_S + 4, KILL_S + 4.65), "4.00 s after the fault began (the etcd leader's node was down)"
     only_later = changed(unavailability={"write": msgspec.structs.replace(outage(0.65), windows=[later])})
-    assert finding(only_later) == "Writes stopped for 650 ms, 4.00 s after the fault began"
+    assert finding(only_later) == f"Writes stopped for 650 ms, {when}"
     assert unexplained_outages(only_later) == []
     both = msgspec.structs.replace(outage(0.65), windows=[Window(KILL_S, KILL_S + 0.16), later])
     run = changed(unavailability={"write": both})
     assert finding(run) == "Writes stopped for 160 ms: the etcd leader's node was down"
-    assert unexplained_outages(run) == ["writes stopped for 650 ms, 4.00 s after the fault began"]
+    assert unexplained_outages(run) == [f"writes stopped for 650 ms, {when}"]
 
 
 def test_a_long_degradation_comes_before_a_short_outage() -> None:
