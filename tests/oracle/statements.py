@@ -197,10 +197,13 @@ def _headline(truth):
             yield f"the headline does not name the limit: {headline}"
     if result.verdict == "inconclusive":
         return
+    start_s, end_s = _load(truth)
+    under_load = [(at_s, state) for at_s, state in truth.samples if start_s < at_s <= end_s]  # in the end, all is down
+    is_blaming = not headline.startswith("No ") and not re.search("after (the|a) fault", headline)
     for clause in _CLAUSE.finditer(headline):
-        if not any(_is_true(truth, clause, at_s, state) for at_s, state in truth.samples if at_s > _load(truth)[0]):
+        if not any(_is_true(truth, clause, at_s, state) for at_s, state in under_load):
             yield f"'{clause[0]}' never happened: {headline}"
-        if re.search("worker|kubelet (on|was)|kubelets", clause["subject"]) and not headline.startswith("No outage"):
+        if re.search("worker|kubelet (on|was)|kubelets", clause["subject"]) and is_blaming:
             yield f"no request passes through what is blamed: {headline}"
     failed = sorted(write.invoked_s for write in _failed(truth))
     stated = re.match(r"(?:No outage longer than|\w+ stopped for) ([\d.]+) (m?s)", headline)
