@@ -38,7 +38,9 @@ def test_fault_of_one_process_names_the_process() -> None:
     run = changed(faults=[fault], unavailability={"rollout": outage(1.0)})
     assert finding(run) == "Rollouts stopped for 1.00 s: kubelet on worker-1 was frozen"
     run = changed(faults=[fault], unavailability={"read": outage(1.0)})
-    assert "kubelet" not in finding(run), "no read passes through it"
+    assert finding(run) == (
+        "Reads stopped for 1.00 s, 0 ms after the fault began (kubelet on worker-1 was frozen), during an etcd election"
+    ), "no read passes through a kubelet, so it is not given as the cause"
 
 
 CP1, CP2, CP3 = CONTROL_PLANES
