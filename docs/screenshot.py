@@ -6,7 +6,7 @@ uv run --group browser python docs/screenshot.py
 from __future__ import annotations
 
 import json
-import os  # noqa: TID251  (the cluster gets a home directory of its own)
+import os  # noqa: TID251  (the cluster gets a separate home directory)
 import shutil
 import subprocess  # noqa: TID251  (it runs ha as a user does)
 import sys

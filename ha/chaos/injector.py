@@ -8,7 +8,7 @@ An injection that has begun is completed and recorded even if the load ends mean
 down, and a fault without a record would not count in the verdict. A fault that began so late that the end of the load
 cuts it short is not attested.
 
-A single process that was killed comes back by itself. A task watches for that, and records the time.
+A single process that was killed is restarted. A task watches for that, and records the time.
 """
 
 from __future__ import annotations

@@ -83,7 +83,7 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult) -> Iterator[s
         f"**{comparison.EMBEDDED}** {comparison.REAL_API_SERVER}",
         "",
         "- *No outage*: in most rounds, no write waited 100 ms without a success. *max* is the worst round.",
-        "- *Down until repair*: the outage outlasted the time in which the cluster recovers by itself.",
+        "- *Down until repair*: the outage outlasted the time that the cluster needs to recover without a repair.",
         "- A share of failed or slow writes is the longest degradation in a",
         "  [full round](../how-to/compare.md#full-and-short-rounds).",
         "  All nodes share one machine, which also slows writes.",

@@ -85,7 +85,7 @@ def partial_outage(run: Run) -> list[str]:
 
 
 def _stayed_available(result: Result, group: str, requests: Sequence[Operation], outage: Window) -> bool:
-    """Report whether a group had no long outage of its own, and most requests succeeded without waiting long."""
+    """Report whether a group had no long outage, and most requests succeeded without waiting long."""
     own = result.unavailability.get(group)
     if own is not None and any(one.overlaps(outage) and one.length_s >= outage.length_s / 10 for one in own.windows):
         return False
