@@ -58,7 +58,7 @@ async def running_cluster(
     nodes = list(topology.node_roles)
     async with AsyncExitStack() as stack:
         world = await stack.enter_async_context(
-            worlds.real(nodes=[*nodes, *spare_nodes], directory=directory, seed=_SEED)
+            worlds.real(nodes=[*nodes, *spare_nodes], directory=directory, seed=_SEED, network=topology.network)
         )
         layout = plan(
             topology,

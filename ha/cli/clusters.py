@@ -43,7 +43,11 @@ _POLL_S = 0.05
 
 def up(arguments: argparse.Namespace) -> int:
     shape = load_topology(
-        arguments.file, engine=arguments.engine, load_balancer=arguments.load_balancer, timings=arguments.timings
+        arguments.file,
+        engine=arguments.engine,
+        load_balancer=arguments.load_balancer,
+        timings=arguments.timings,
+        network=arguments.network,
     )
     if arguments.timings is None and shape.timings_name == "fast":
         arguments.timings = "upstream"  # fast timings fail over when a laptop is busy
@@ -88,6 +92,7 @@ def _start(cluster: LocalCluster, arguments: argparse.Namespace) -> ClusterState
         load_balancer=arguments.load_balancer,
         timings=arguments.timings,
         insecure=arguments.insecure,
+        network=arguments.network,
     )
     with log:
         try:

@@ -43,6 +43,7 @@ def _main(arguments: KeeperArguments) -> int:
             load_balancer=arguments.load_balancer,
             timings=arguments.timings,
             insecure=arguments.insecure,
+            network=arguments.network,
         )
         return _keep(locate_programs(shape, arguments.file), cluster)
 

@@ -22,6 +22,7 @@ from ha.cli import errors
 from ha.cli.errors import CommandError
 from ha.experiment.cluster_state import ClusterState
 from ha.spec import Engine, LoadBalancerEngine, TimingsPreset
+from ha.spec.vocabulary import NetworkName
 from ha.world.real import daemon
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -50,6 +51,7 @@ class KeeperArguments(msgspec.Struct, frozen=True, kw_only=True):
     load_balancer: LoadBalancerEngine | None
     timings: TimingsPreset | None
     insecure: bool
+    network: NetworkName | None = None
 
     def encode(self) -> str:
         return msgspec.json.encode(self).decode()

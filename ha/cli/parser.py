@@ -23,6 +23,7 @@ from ha.spec.vocabulary import (
     FaultName,
     LoadBalancerEngine,
     MutantName,
+    NetworkName,
     Seed,
     TimingsPreset,
     WorldName,
@@ -91,12 +92,13 @@ def _run(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument(
         "--world",
         choices=get_args(WorldName),
-        help="real: processes on loopback; sim: the same components in virtual time (default: the scenario's, or real)",
+        help="real: OS processes; sim: the same components in virtual time (default: the scenario's, or real)",
     )
     parser.add_argument("--seed", type=_seed, help="the source of every random choice (default: a new one)")
     parser.add_argument("--repeat", type=_positive, default=1, metavar="N", help="run N times with successive seeds")
     parser.add_argument("--watch", action="store_true", help="show the run in the browser; it starts with the page")
     _cluster_options(parser)
+    _network(parser)
     _insecure(parser)
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     parser.add_argument(
@@ -151,6 +153,7 @@ def _up(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument("file", help="a topology or scenario: a file or a catalogue name (see ha list)")
     parser.add_argument("--name", help="the name of the cluster (default: that of the topology)")
     _cluster_options(parser, default_timings="the topology's, but upstream if those are fast")
+    _network(parser)
     _insecure(parser)
     _json(parser)
 
@@ -361,6 +364,14 @@ def _cluster_options(parser: argparse.ArgumentParser, *, default_timings: str = 
         "--timings",
         choices=get_args(TimingsPreset),
         help=f"upstream: the defaults of Kubernetes and etcd; fast: a tenth of them (default: {default_timings})",
+    )
+
+
+def _network(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--network",
+        choices=get_args(NetworkName),
+        help="namespaces: each node gets its own network stack, without root (default: the topology's, or loopback)",
     )
 
 

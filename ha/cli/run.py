@@ -59,6 +59,7 @@ def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scen
         load_balancer=arguments.load_balancer,
         timings=arguments.timings,
         insecure=arguments.insecure,
+        network=arguments.network,
     )
     check_overridden(spec, loaded)
     if arguments.check_determinism and spec.world != "sim":

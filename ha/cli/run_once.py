@@ -106,6 +106,7 @@ def _repeating_arguments(arguments: argparse.Namespace, seed: int) -> list[str]:
         "--world": arguments.world,
         "--engine": arguments.engine,
         "--load-balancer": arguments.load_balancer,
+        "--network": arguments.network,
         "--timings": arguments.timings,
         "--seed": seed,
     }

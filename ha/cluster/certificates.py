@@ -43,7 +43,8 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:
     components: dict[tuple[str, str], Credentials] = {}
 
     def issue(authority: Authority, node: str, component: str, identity: Identity, *addresses: str) -> None:
-        components[node, component] = authority.issue(f"{node}.{component}", identity, addresses)
+        names = dict.fromkeys([*addresses, *map(world.outside, addresses)])
+        components[node, component] = authority.issue(f"{node}.{component}", identity, tuple(names))
 
     for node, role in topology.node_roles.items():
         address = world.address(node)

@@ -6,7 +6,7 @@ static pods. The hosts of an external etcd run a standalone kubelet.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 import msgspec
 
@@ -71,6 +71,22 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         """The nodes that run the Pods of users: the workers, or else the control planes."""
         return self.role("worker") or self.role("control-plane")
 
+    def with_addresses(self, translate: Callable[[str], str]) -> Plan:
+        """The plan for clients that reach each IP address at another one. See `World.outside`."""
+
+        def moved(address: Address) -> Address:
+            return address._replace(ip=translate(address.ip))
+
+        replace = msgspec.structs.replace
+        return replace(
+            self,
+            nodes={name: replace(node, address=translate(node.address)) for name, node in self.nodes.items()},
+            endpoint=self.endpoint and moved(self.endpoint),
+            api_servers={node: moved(address) for node, address in self.api_servers.items()},
+            members={node: moved(address) for node, address in self.members.items()},
+            balancer_stats=self.balancer_stats and moved(self.balancer_stats),
+        )
+
     def records(self) -> list[NodeRecord]:
         """The nodes in the form that results and the state of a kept cluster contain."""
         return [
@@ -90,13 +106,14 @@ def plan(
 ) -> Plan:
     """Plan a cluster. `addresses` are by node name. Without `certificates` the cluster is insecure.
 
-    `member_link_faults`: faults may hit links between etcd members. Then real members get relays.
+    `member_link_faults`: faults may hit links between etcd members. On loopback, real members get relays.
     `disk_faults`: faults may hit the disks of etcd members. Then the syncs of real members are intercepted.
     """
     roles = topology.node_roles
     control_planes = topology.names("control-plane")
     etcd_hosts = topology.names(topology.etcd_role)
-    is_relayed = member_link_faults and topology.etcd.engine == "etcd" and len(etcd_hosts) > 1
+    needs_relays = member_link_faults and topology.network == "loopback"
+    is_relayed = needs_relays and topology.etcd.engine == "etcd" and len(etcd_hosts) > 1
     balanced = "load-balancer" in roles
     front = "load-balancer" if balanced else next(iter(control_planes), None)
     draft = Plan(  # without nodes, because their configurations contain these addresses

@@ -65,7 +65,7 @@ async def keep(
 
     nodes = list(topology.node_roles)
     state_file = directory / "cluster.json"
-    async with open_world(nodes=nodes, directory=directory, seed=seed) as world:
+    async with open_world(nodes=nodes, directory=directory, seed=seed, network=topology.network) as world:
         layout = _plan(world, topology, name)
         cluster = Cluster(world, layout)
         async with trio.open_nursery() as nursery:
@@ -74,11 +74,12 @@ async def keep(
             serve_page = load_page()  # while the nodes boot
             async with world.client("up", layout.certificates.admin) as host:
                 await cluster.wait_ready(host, timeout_s=_READY_LIMIT_S, on_wait=on_wait)
+                outside = layout.with_addresses(world.outside)
                 config = directory / "kubeconfig"
                 if layout.endpoint is not None:
                     config.touch(mode=0o600)
-                    config.write_text(kubeconfig(layout, name), encoding="utf-8")
-                (directory / "prometheus.yaml").write_text(prometheus_config(layout), encoding="utf-8")
+                    config.write_text(kubeconfig(outside, name), encoding="utf-8")
+                (directory / "prometheus.yaml").write_text(prometheus_config(outside), encoding="utf-8")
                 faults = ManualFaults(cluster, host, now_s)
                 listener = await host.net.listen(PORT)
                 page = await nursery.start(
@@ -92,14 +93,14 @@ async def keep(
                     etcd=topology.etcd.topology,
                     engine=topology.etcd.engine,
                     timings=topology.timings_name,
-                    endpoint=str(layout.endpoint) if layout.endpoint else None,
+                    endpoint=str(outside.endpoint) if layout.endpoint else None,
                     kubeconfig=str(config) if layout.endpoint else None,
                     directory=str(directory),
                     ready_s=round(now_s(), 3),
-                    nodes=layout.records(),
-                    members={node: str(address) for node, address in layout.members.items()},
-                    api_servers={node: str(address) for node, address in layout.api_servers.items()},
-                    balancer_stats=str(layout.balancer_stats) if layout.balancer_stats else None,
+                    nodes=outside.records(),
+                    members={node: str(address) for node, address in outside.members.items()},
+                    api_servers={node: str(address) for node, address in outside.api_servers.items()},
+                    balancer_stats=str(outside.balancer_stats) if layout.balancer_stats else None,
                     chaos=str(Address(host.address, PORT)),
                     token=faults.token,
                     page=page,

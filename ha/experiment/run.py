@@ -34,6 +34,7 @@ from ha.history import ComponentExit, Operation, PhaseEvent
 from ha.history.result import ArrivalCounts
 from ha.spec import Experiment, Scenario, rules
 from ha.spec.faults import FAULT_KINDS
+from ha.spec.vocabulary import NetworkName
 from ha.workload import Arrivals, Load, NotSetUpError
 from ha.world import Host, World
 from ha.world.real.machine_load import sample_timers
@@ -44,7 +45,9 @@ _READY_LIMIT_S = 60.0
 class OpenWorld(Protocol):
     """Opens a world with the given nodes. Leaving it ends every process."""
 
-    def __call__(self, *, nodes: list[str], directory: Path | None, seed: int) -> AbstractAsyncContextManager[World]:
+    def __call__(
+        self, *, nodes: list[str], directory: Path | None, seed: int, network: NetworkName
+    ) -> AbstractAsyncContextManager[World]:
         """Open it."""
         ...
 
@@ -120,7 +123,9 @@ async def _execute(
     begin_faults: Callable[[Underway], None],
 ) -> Observed:
     nodes = list(scenario.topology.node_roles)
-    async with open_world(nodes=nodes, directory=recording.directory, seed=seed) as world:
+    async with open_world(
+        nodes=nodes, directory=recording.directory, seed=seed, network=scenario.topology.network
+    ) as world:
         layout = plan(
             scenario.topology,
             {node: world.address(node) for node in nodes},
@@ -164,7 +169,7 @@ class _Run:
         admin = self._plan.certificates.admin
         async with self._world.client("run", admin) as host, self._supervised(host):
             ready_s, memory = await self._up(host)
-            async with self._world.client("load", admin) as load_host:
+            async with self._world.client("load", admin, is_load=True) as load_host:
                 load = Load(
                     self._experiment.workloads,
                     host=load_host,

@@ -64,7 +64,7 @@ def run_scenario(
     has_monitors = "monitors" in internals and scenario.topology.etcd.engine != "pysyncobj-stock"
 
     @asynccontextmanager
-    async def opened(*, nodes: list[str], directory: Path | None, seed: int) -> AsyncIterator[SimWorld]:
+    async def opened(*, nodes: list[str], directory: Path | None, seed: int, **_: object) -> AsyncIterator[SimWorld]:
         async with open_world(nodes=nodes, seed=seed) as world:
             worlds.append(world)
             inspect(world, steering)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from ha.cluster.manifests import IMAGES
 from ha.cluster.plan import BALANCER, HAPROXY, KUBELET
+from ha.spec.vocabulary import NetworkName
 from ha.world import World
 from ha.world.real.world import open_world
 from ha.world.real.zygote.process import ZygoteProcess
@@ -15,9 +16,14 @@ _PROGRAMS = sorted({*IMAGES.values(), KUBELET, BALANCER, HAPROXY, "ha.node.conta
 
 
 def real(
-    *, nodes: list[str], directory: Path | None, seed: int, zygote: ZygoteProcess | None = None
+    *,
+    nodes: list[str],
+    directory: Path | None,
+    seed: int,
+    network: NetworkName = "loopback",
+    zygote: ZygoteProcess | None = None,
 ) -> AbstractAsyncContextManager[World]:
     """Open the real world. See `ha.world.real`."""
     assert directory is not None, "disks and logs need a directory"
     preload = [program.partition(":")[0] for program in _PROGRAMS]
-    return open_world(nodes=nodes, directory=directory, seed=seed, preload=preload, zygote=zygote)
+    return open_world(nodes=nodes, directory=directory, seed=seed, preload=preload, zygote=zygote, network=network)

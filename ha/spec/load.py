@@ -28,7 +28,7 @@ from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
 from ha.spec.override import fit_timings, override_topology
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
-from ha.spec.vocabulary import Engine, LoadBalancerEngine, TimingsName, TimingsPreset, WorldName
+from ha.spec.vocabulary import Engine, LoadBalancerEngine, NetworkName, TimingsName, TimingsPreset, WorldName
 
 S = TypeVar("S", Topology, Experiment)
 
@@ -91,6 +91,7 @@ def load_topology(
     load_balancer: LoadBalancerEngine | None = None,
     timings: TimingsPreset | None = None,
     insecure: bool = False,
+    network: NetworkName | None = None,
     world: WorldName = "real",
 ) -> Topology:
     """Load a Topology, or that of a Scenario, from a file or by its name, and override what is given.
@@ -103,7 +104,7 @@ def load_topology(
     if not isinstance(topology, Topology):
         raise SpecError([_wrong_kind(path, document.spec, "a Topology or a Scenario")])
     topology = override_topology(
-        topology, engine=engine, load_balancer=load_balancer, timings=timings, insecure=insecure
+        topology, engine=engine, load_balancer=load_balancer, timings=timings, insecure=insecure, network=network
     )
     problems, report = part.problems()
     _check_topology(topology, world, report)

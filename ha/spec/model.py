@@ -28,6 +28,7 @@ from ha.spec.vocabulary import (
     MomentName,
     MutantName,
     Name,
+    NetworkName,
     Offset,
     Period,
     Rate,
@@ -121,6 +122,14 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         Literal["tls", "none"],
         Meta(description="none: no TLS, and clients need no credentials. `--insecure` selects it."),
     ] = "tls"
+    network: Annotated[
+        NetworkName,
+        Meta(
+            description="The network of the real world. loopback: nodes share the machine's. namespaces: each node has "
+            "its own network stack and host name, and faults act on the packets of any program. A simulation ignores "
+            "this."
+        ),
+    ] = "loopback"
     timings_name: Annotated[TimingsName, Meta(extra={"derived": True})] = "upstream"
     description: Annotated[str, Meta(description="A text for readers.")] = ""
 

@@ -7,7 +7,7 @@ import msgspec
 from ha.spec.expect import Bound, OperationBounds
 from ha.spec.model import Experiment, Fault, Scenario, Topology
 from ha.spec.timings import PRESETS, nearest_preset, time_factor
-from ha.spec.vocabulary import Engine, LoadBalancerEngine, TimingsPreset, WorldName
+from ha.spec.vocabulary import Engine, LoadBalancerEngine, NetworkName, TimingsPreset, WorldName
 
 
 def override(
@@ -19,6 +19,7 @@ def override(
     load_balancer: LoadBalancerEngine | None = None,
     timings: TimingsPreset | None = None,
     insecure: bool = False,
+    network: NetworkName | None = None,
 ) -> Scenario:
     """Return the scenario with the given values. Other timings also scale the times of its experiment."""
     experiment = spec.experiment
@@ -27,7 +28,12 @@ def override(
     return msgspec.structs.replace(
         spec,
         topology=override_topology(
-            spec.topology, engine=engine, load_balancer=load_balancer, timings=timings, insecure=insecure
+            spec.topology,
+            engine=engine,
+            load_balancer=load_balancer,
+            timings=timings,
+            insecure=insecure,
+            network=network,
         ),
         experiment=experiment,
         world=world or spec.world,
@@ -42,6 +48,7 @@ def override_topology(
     load_balancer: LoadBalancerEngine | None = None,
     timings: TimingsPreset | None = None,
     insecure: bool = False,
+    network: NetworkName | None = None,
 ) -> Topology:
     """Return the topology with the given values. `timings` also replaces the values that the file sets one by one."""
     if engine is not None:
@@ -51,6 +58,8 @@ def override_topology(
         shape = msgspec.structs.replace(shape, load_balancer=balancer)
     if timings is not None:
         shape = msgspec.structs.replace(shape, timings=PRESETS[timings], timings_name=timings)
+    if network is not None:
+        shape = msgspec.structs.replace(shape, network=network)
     if insecure:
         shape = msgspec.structs.replace(shape, security="none")
     return shape

@@ -25,6 +25,7 @@ ROLES: tuple[Role, ...] = get_args(Role)
 EtcdTopology: TypeAlias = Literal["stacked", "external"]
 Engine: TypeAlias = Literal["pysyncobj", "pysyncobj-stock", "etcd"]
 LoadBalancerEngine: TypeAlias = Literal["embedded", "haproxy"]
+NetworkName: TypeAlias = Literal["loopback", "namespaces"]
 Reads: TypeAlias = Literal["engine", "log"]
 Component: TypeAlias = Literal[
     "cloud-controller-manager",

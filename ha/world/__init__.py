@@ -41,8 +41,10 @@ from ha.world.disturbances import (
     DiskFull,
     Disturbance,
     Link,
+    PacketLoss,
     Refuse,
     SlowDisk,
+    Throttle,
     TornWrite,
 )
 from ha.world.holds import HoldKind, Holds
@@ -50,6 +52,7 @@ from ha.world.network import Address, CopyResult, Dialler, Listener, Network, St
 from ha.world.tls import Authority, Credentials, Identity, url
 
 __all__ = [
+    "CLIENTS",
     "SIGNALS",
     "Address",
     "Authority",
@@ -81,6 +84,7 @@ __all__ = [
     "Network",
     "NoCommandsError",
     "NotAttestedError",
+    "PacketLoss",
     "ProcessExit",
     "ProcessInfo",
     "ProcessUsage",
@@ -92,12 +96,16 @@ __all__ = [
     "SlowDisk",
     "Stream",
     "SystemInfo",
+    "Throttle",
     "TornWrite",
     "World",
     "external_source",
     "url",
     "with_tls",
 ]
+
+CLIENTS: Final = "clients"
+"""The node of the clients of a load, on a network of namespaces."""
 
 Signal: TypeAlias = Literal["kill", "terminate", "pause", "resume"]
 SIGNALS: Final[Mapping[Signal, Signals]] = {
@@ -348,14 +356,21 @@ class World(Protocol):
         """See `Host.shared_subnet`."""
         ...
 
+    def outside(self, ip: str) -> str:
+        """The address at which programs of this machine reach an address of the world. Other text stays as it is."""
+        ...
+
     def authority(self, name: str) -> Authority:
         """Create a certificate authority with a unique name, before any node boots. It ends with the world."""
         ...
 
-    def client(self, name: str, tls: Mapping[int, Credentials] | None = None) -> AbstractAsyncContextManager[Host]:
+    def client(
+        self, name: str, tls: Mapping[int, Credentials] | None = None, *, is_load: bool = False
+    ) -> AbstractAsyncContextManager[Host]:
         """A host outside the cluster, in this process, for a client of the cluster. It has no process table.
 
         `tls`: the default credentials of its connections, by server port.
+        `is_load`: on a network of namespaces, it lives on the node `CLIENTS`, whose links can be disturbed.
         """
         ...
 

@@ -13,7 +13,7 @@ from typing import TypeAlias
 import msgspec
 
 Link: TypeAlias = tuple[str, str]
-"""One direction between two nodes: (from, to). Clients are not nodes, so no disturbance affects them."""
+"""One direction between two nodes: (from, to). Clients are a node only on a network of namespaces."""
 
 
 class Cut(msgspec.Struct, frozen=True, tag=True):
@@ -35,6 +35,13 @@ class Bandwidth(msgspec.Struct, frozen=True, tag=True):
 
     links: tuple[Link, ...]
     bytes_per_s: float
+
+
+class PacketLoss(msgspec.Struct, frozen=True, tag=True):
+    """Drops this `share` of the packets on these links, from 0 to 1. TCP retransmits them, so its data is late."""
+
+    links: tuple[Link, ...]
+    share: float
 
 
 class Refuse(msgspec.Struct, frozen=True, tag=True):
@@ -96,7 +103,15 @@ class ClockRate(msgspec.Struct, frozen=True, tag=True):
     rate: float
 
 
-LinkDisturbance: TypeAlias = Cut | Delay | Bandwidth | Refuse
+class Throttle(msgspec.Struct, frozen=True, tag=True):
+    """A process, or all processes of a node together, get at most this `share` of one processor."""
+
+    node: str
+    share: float
+    process: str | None = None
+
+
+LinkDisturbance: TypeAlias = Cut | Delay | Bandwidth | PacketLoss | Refuse
 DiskDisturbance: TypeAlias = DiskFull | DiskError | SlowDisk | TornWrite
 """Without `BitFlip`, which changes the data and not how the disk works."""
 ClockDisturbance: TypeAlias = ClockOffset | ClockRate

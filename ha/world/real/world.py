@@ -86,6 +86,9 @@ class RealWorld:
     def shared_subnet(self) -> str:
         return shared_subnet(self._subnet.node_subnet(0))
 
+    def outside(self, ip: str) -> str:
+        return ip
+
     def authority(self, name: str) -> Authority:
         """Raises OSError."""
         from ha.world.real.authority import FileAuthority  # noqa: PLC0415  (the zygote must not load `cryptography`)
@@ -96,7 +99,9 @@ class RealWorld:
         return FileAuthority(self._pki / name)
 
     @asynccontextmanager
-    async def client(self, name: str, tls: Mapping[int, Credentials] | None = None) -> AsyncIterator[Host]:
+    async def client(
+        self, name: str, tls: Mapping[int, Credentials] | None = None, *, is_load: bool = False
+    ) -> AsyncIterator[Host]:
         address = self._subnet.take_client_address()
         fd = open_log(self._directory, "clients", name)
         try:
@@ -227,6 +232,7 @@ async def open_world(
     seed: int = 0,
     path: Sequence[str] = (),
     zygote: ZygoteProcess | None = None,
+    network: Literal["loopback", "namespaces"] = "loopback",
 ) -> AsyncIterator[RealWorld]:
     """Open a world. All nodes are down. Leaving the context kills all processes.
 

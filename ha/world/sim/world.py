@@ -174,11 +174,16 @@ class SimWorld:
     def shared_subnet(self) -> str:
         return ""
 
+    def outside(self, ip: str) -> str:
+        return ip
+
     def authority(self, name: str) -> Authority:
         return SimAuthority(name)
 
     @asynccontextmanager
-    async def client(self, name: str, tls: Mapping[int, Credentials] | None = None) -> AsyncIterator[Host]:
+    async def client(
+        self, name: str, tls: Mapping[int, Credentials] | None = None, *, is_load: bool = False  # noqa: ARG002  (no client is a node)
+    ) -> AsyncIterator[Host]:
         host = self.new_host(name, name)
         host.net.tls = tls or {}
         try:
