@@ -15,7 +15,7 @@ from ha.history.result import NodeRecord
 from ha.live.observations import Observations
 from ha.live.server import PORT, Server
 from ha.spec import Scenario
-from ha.spec.rules import components
+from ha.spec.targets import components
 from ha.world import Listener as NetworkListener
 from ha.world.real.network import LoopbackNetwork
 

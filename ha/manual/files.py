@@ -12,7 +12,7 @@ from ha.spec.benchmarks import Benchmark
 from ha.spec.load import API_VERSION
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, ScenarioFile, Topology
-from ha.spec.rules import LEADERS
+from ha.spec.targets import LEADERS
 from ha.spec.timings import PRESETS, Timings
 from ha.spec.types import describe_type, fields_of, is_duration, struct_or_name, unwrap
 from ha.spec.vocabulary import ROLES, MutantName

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ha.spec.model import Fault, LogLine, Target, Topology
 from ha.spec.problems import Report
-from ha.spec.vocabulary import FaultName, MomentName, Role
+from ha.spec.vocabulary import FaultName, MomentName
 
 
 class FaultKind(NamedTuple):
@@ -220,12 +220,12 @@ def _check_source(source: Target, target: Target, path: str, report: Report) -> 
         report(path, "both ends of the links are the same nodes", allowed="nodes outside the target")
 
 
-def check_moment(fault: Fault, components: Collection[str], shape: Topology, path: str, report: Report) -> None:
+def check_moment(fault: Fault, components: Collection[str], topology: Topology, path: str, report: Report) -> None:
     """Report a moment that cannot occur. `components`: all components of the topology."""
     if isinstance(fault.when, LogLine) and fault.when.process not in components:
-        message = f"{fault.when.process} does not run on {shape.name!r}"
+        message = f"{fault.when.process} does not run on {topology.name!r}"
         report(f"{path}.when.process", message, allowed=", ".join(sorted(components)))
-    elif fault.when == "snapshot-sent" and shape.etcd.engine == "pysyncobj-stock":
+    elif fault.when == "snapshot-sent" and topology.etcd.engine == "pysyncobj-stock":
         report(f"{path}.when", "pysyncobj-stock does not log its snapshots", allowed="election, or another engine")
 
 
@@ -236,24 +236,15 @@ def describe_moment(when: LogLine | MomentName) -> str:
     return {"election": "at an election", "snapshot-sent": "when a snapshot is sent"}[when]
 
 
-def check_node_count(fault: Fault, selected: int, shape: Topology, path: str, report: Report) -> None:
-    """Report a partition of too few nodes.
+def check_node_count(fault: Fault, found: int, topology: Topology, path: str, report: Report) -> None:
+    """Report a partition of too few nodes. `found`: how many the fault hits.
 
     In a ring of three, every node is a neighbour of every other one. A bridge needs a node on either side.
     """
     least = FAULT_KINDS[fault.fault].min_nodes
-    found = count_taken(fault.target, selected)
     if 0 < found < least:
-        message = f"{found} nodes of {shape.name!r} are too few for {fault.fault}"
+        message = f"{found} nodes of {topology.name!r} are too few for {fault.fault}"
         report(f"{path}.target", message, allowed=f"a target of at least {least} nodes")
-
-
-def count_taken(target: Target, selected: int) -> int:
-    """Return how many of the `selected` nodes a fault hits."""
-    if selected == 0:
-        return 0
-    parts = {"one": 1, "minority": (selected - 1) // 2, "majority": selected // 2 + 1, "all": selected}
-    return parts[target.take]
 
 
 def check_other_end(fault: Fault, hit: Collection[str], others: Collection[str], path: str, report: Report) -> None:
@@ -268,28 +259,28 @@ def check_other_end(fault: Fault, hit: Collection[str], others: Collection[str],
         report(f"{path}.{'target' if whole else 'from'}", message, allowed=allowed)
 
 
-def check_disks(fault: Fault, roles: Sequence[Role], shape: Topology, path: str, report: Report) -> None:
+def check_disks(fault: Fault, roles: Sequence[str], topology: Topology, path: str, report: Report) -> None:
     """Report a fault of disks on nodes or processes that keep no data. `roles`: those of the selected nodes."""
     if not FAULT_KINDS[fault.fault].disk:
         return
-    without = sorted(set(roles) - {shape.etcd_role})
+    without = sorted(set(roles) - {topology.etcd_role})
     if without:
-        message = f"{', '.join(without)} nodes of {shape.name!r} keep no data on disk"
+        message = f"{', '.join(without)} nodes of {topology.name!r} keep no data on disk"
         report(f"{path}.target", message, allowed="nodes with an etcd member: etcd, etcd-leader, etcd-followers")
     elif fault.target.component not in (None, "etcd"):
         report(f"{path}.target.component", f"{fault.target.component} keeps no data on disk", allowed="etcd")
 
 
-def check_external_programs(fault: Fault, hit: Collection[str], shape: Topology, path: str, report: Report) -> None:
+def check_external_programs(fault: Fault, hit: Collection[str], topology: Topology, path: str, report: Report) -> None:
     """Report a fault that the real etcd or HAProxy does not support. `hit`: all nodes that the fault may hit."""
     reason = FAULT_KINDS[fault.fault].ours_only
     if not reason:
         return
     allowed = "a fault of processes or links; other nodes; or engine:"
-    members = [name for name in shape.names(shape.etcd_role) if name in hit]
-    if shape.etcd.engine == "etcd" and members:
+    members = [name for name in topology.names(topology.etcd_role) if name in hit]
+    if topology.etcd.engine == "etcd" and members:
         message = f"the real etcd on {', '.join(members)} does not support {fault.fault}, which {reason}"
         report(f"{path}.target", message, allowed=f"{allowed} pysyncobj")
-    if shape.load_balancer.engine == "haproxy" and "load-balancer" in hit:
+    if topology.load_balancer.engine == "haproxy" and "load-balancer" in hit:
         message = f"HAProxy does not support {fault.fault}, which {reason}"
         report(f"{path}.target", message, allowed=f"{allowed} embedded")

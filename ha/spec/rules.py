@@ -7,7 +7,6 @@ against the nodes of the topology. Rules report their problems and never raise, 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
@@ -16,20 +15,11 @@ from ha.spec.durations import format_duration
 from ha.spec.expect import Bound
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
+from ha.spec.targets import NODE_NAME, SELECTORS, Targets, count_taken, is_fixed
 from ha.spec.timings import Timings
-from ha.spec.vocabulary import ROLES, Phase, Role, SafetyChecker
+from ha.spec.vocabulary import Phase, SafetyChecker
 from ha.spec.workloads import WORKLOADS, check_measurable, check_workload_fields
 
-LEADERS = (
-    "etcd-leader",
-    "etcd-followers",
-    "scheduler-leader",
-    "controller-manager-leader",
-    "cloud-controller-manager-leader",
-)
-"""Targets that are resolved when the fault is injected."""
-_NODE_NAME = re.compile(r"(control-plane|worker|etcd)-[1-9][0-9]*")
-_GROUPS = ("all", *ROLES, *LEADERS)
 _CHECKERS_OF_API: Collection[SafetyChecker] = ("watch-cache", "takeovers", "pods", "ejection")
 _PHASES_OF_API: Collection[Phase] = (
     "controller_manager_takeover",
@@ -156,22 +146,16 @@ def _check_schedule(spec: Experiment, i: int, fault: Fault, present: Collection[
 
 
 def _check_select(target: Target, path: str, report: Report) -> None:
-    if target.select in _GROUPS or _NODE_NAME.fullmatch(target.select):
+    if target.select in SELECTORS or NODE_NAME.fullmatch(target.select):
         return
-    allowed = ", ".join(_GROUPS) + ", or the name of a node such as control-plane-1"
-    report(path, f"unknown target {target.select!r}", allowed=allowed, near=nearest(target.select, _GROUPS))
+    allowed = ", ".join(SELECTORS) + ", or the name of a node such as control-plane-1"
+    report(path, f"unknown target {target.select!r}", allowed=allowed, near=nearest(target.select, SELECTORS))
 
 
 def hits_a_target_twice(spec: Experiment) -> bool:
     """Report whether two faults of processes hit the same named target at the same time."""
-    named = [fault for fault in spec.faults if fault.fault in faults.OF_PROCESSES and _is_fixed(fault.target)]
+    named = [fault for fault in spec.faults if fault.fault in faults.OF_PROCESSES and is_fixed(fault.target)]
     return any(a.target == b.target and _overlap(a, b, spec.duration_s) for a, b in combinations(named, 2))
-
-
-def _is_fixed(target: Target) -> bool:
-    """Report whether the target means the same nodes at any time."""
-    named = target.select == "all" or target.select in ROLES or _NODE_NAME.fullmatch(target.select)
-    return target.take == "all" and bool(named)
 
 
 def _overlap(a: Fault, b: Fault, duration_s: float) -> bool:
@@ -207,24 +191,24 @@ def _check_bound(path: str, bound: Bound, report: Report) -> None:
 # ---- a topology and an experiment
 
 
-def combination(shape: Topology, spec: Experiment, report: Report) -> None:
+def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     """Report targets, workloads and expectations that the topology does not support."""
-    if shape.store_alone:
-        _check_needs_no_api(shape, spec, report)
+    if topology.store_alone:
+        _check_needs_no_api(topology, spec, report)
     for i, fault in enumerate(spec.faults):
-        _check_fault(shape, fault, f"faults[{i}]", report)
+        _check_fault(topology, fault, f"faults[{i}]", report)
     if spec.liveness is not None:
-        _check_core(shape, spec.liveness.core, report)
-    if "load_balancer_detection" in spec.expect.recovery and not shape.count("load-balancer"):
-        message = f"topology {shape.name!r} has no load balancer"
+        _check_core(topology, spec.liveness.core, report)
+    if "load_balancer_detection" in spec.expect.recovery and not topology.count("load-balancer"):
+        message = f"topology {topology.name!r} has no load balancer"
         report("expect.recovery.load_balancer_detection", message, allowed="topologies with a load balancer")
-    schedulable = shape.count("worker") or shape.count("control-plane")  # with workers, control planes are tainted
+    schedulable = topology.count("worker") or topology.count("control-plane")  # workers imply tainted control planes
     if "pods_running_elsewhere" in spec.expect.recovery and schedulable == 1:
-        message = f"topology {shape.name!r} has only one node that runs Pods"
+        message = f"topology {topology.name!r} has only one node that runs Pods"
         report("expect.recovery.pods_running_elsewhere", message, allowed="topologies with two or more")
 
 
-def manual_fault(shape: Topology, fault: Fault, report: Report) -> None:
+def manual_fault(topology: Topology, fault: Fault, report: Report) -> None:
     """Check a fault that is injected by hand into a cluster that stays up. Fields are those of the fault."""
     path = "faults[0]."
 
@@ -235,90 +219,89 @@ def manual_fault(shape: Topology, fault: Fault, report: Report) -> None:
     alone = Experiment(
         name="by-hand",
         claim="None.",
-        topologies=[shape.name],
+        topologies=[topology.name],
         duration_s=1e9,
         workloads=[Workload(type="register")],
         faults=[fault],
     )
     experiment(alone, (), report_field)
-    combination(shape, alone, report_field)
+    combination(topology, alone, report_field)
 
 
-def _check_fault(shape: Topology, fault: Fault, path: str, report: Report) -> None:
-    _check_target(shape, fault.target, f"{path}.target", report)
+def _check_fault(topology: Topology, fault: Fault, path: str, report: Report) -> None:
+    targets = Targets.of(topology)
+    _check_target(topology, targets, fault.target, f"{path}.target", report)
     if fault.source is not None:
-        _check_target(shape, fault.source, f"{path}.from", report)
-    running = {component for role in set(shape.node_roles.values()) for component in components(shape, role)}
-    faults.check_moment(fault, running, shape, path, report)
-    selected = _selected_roles(shape, fault.target.select)
-    faults.check_node_count(fault, len(selected), shape, path, report)
-    faults.check_disks(fault, selected, shape, path, report)
-    hit = _candidates(shape, fault.target.select)
-    others = _other_ends(shape, fault)
-    faults.check_external_programs(fault, hit, shape, path, report)
-    is_fixed = hit and (len(hit) == 1 or _is_fixed(fault.target))
-    if is_fixed and others:
+        _check_target(topology, targets, fault.source, f"{path}.from", report)
+    hit, others = targets.candidates(fault.target.select), _other_ends(targets, fault)
+    faults.check_moment(fault, targets.components(targets.nodes), topology, path, report)
+    faults.check_node_count(fault, targets.taken(fault.target), topology, path, report)
+    if targets.count(fault.target.select):
+        faults.check_disks(fault, [targets.nodes[name].role for name in hit], topology, path, report)
+    faults.check_external_programs(fault, hit, topology, path, report)
+    hits_all = hit and (len(hit) == 1 or is_fixed(fault.target))
+    if hits_all and others:
         faults.check_other_end(fault, hit, others, path, report)
-    if fault.source is not None and not (is_fixed and set(others) <= set(hit)):
-        _check_source_count(shape, fault.target, fault.source, f"{path}.from", report)
+    if fault.source is not None and not (hits_all and set(others) <= set(hit)):
+        _check_source_count(targets, fault.target, fault.source, f"{path}.from", report)
 
 
-def _check_source_count(shape: Topology, target: Target, source: Target, path: str, report: Report) -> None:
+def _check_source_count(targets: Targets, target: Target, source: Target, path: str, report: Report) -> None:
     """Report a `from` that takes none of the nodes that the target leaves, whichever nodes the target takes."""
-    selected = len(_selected_roles(shape, source.select))
-    taken = faults.count_taken(target, len(_selected_roles(shape, target.select)))
+    selected, taken = targets.count(source.select), targets.taken(target)
     if source.select == target.select:
         left = selected - taken
     else:
-        hit, others = set(_candidates(shape, target.select)), set(_candidates(shape, source.select))
+        hit, others = set(targets.candidates(target.select)), set(targets.candidates(source.select))
         left = min(selected, len(others) - max(0, taken - len(hit - others)))
-    is_reported = (source.select == target.select and target.take == "all") or not faults.count_taken(source, selected)
-    if source.take == "minority" and left > 0 and not is_reported and not faults.count_taken(source, left):
+    is_reported = (source.select == target.select and target.take == "all") or not targets.taken(source)
+    if source.take == "minority" and left > 0 and not is_reported and not count_taken(source, left):
         message = f"only {left} of these nodes are outside the target, and they have no minority"
         report(f"{path}.take", message, allowed="one, majority or all")
     elif source.select == target.select and not left and not is_reported:
         report(path, "all of these nodes are in the target", allowed="nodes outside the target")
 
 
-def _other_ends(shape: Topology, fault: Fault) -> list[str]:
+def _other_ends(targets: Targets, fault: Fault) -> list[str]:
     """Return the names of all nodes that may be at the other end of the fault's links."""
-    return _candidates(shape, "all" if fault.source is None else fault.source.select)
+    return targets.candidates("all" if fault.source is None else fault.source.select)
 
 
-def hits_member_links(shape: Topology, spec: Experiment) -> bool:
+def hits_member_links(topology: Topology, spec: Experiment) -> bool:
     """Report whether a fault may hit a link between two etcd members."""
-    members = set(shape.names(shape.etcd_role))
+    targets = Targets.of(topology)
+    members = set(targets.candidates("etcd"))
     for fault in spec.faults:
-        near = members.intersection(_candidates(shape, fault.target.select))
-        far = members.intersection(_other_ends(shape, fault))
+        near = members.intersection(targets.candidates(fault.target.select))
+        far = members.intersection(_other_ends(targets, fault))
         if faults.FAULT_KINDS[fault.fault].link and near and far and len(near | far) > 1:
             return True
     return False
 
 
-def _check_core(shape: Topology, core: Sequence[str], report: Report) -> None:
+def _check_core(topology: Topology, core: Sequence[str], report: Report) -> None:
     """Report a core with unknown nodes, or one that could not serve."""
-    roles = shape.node_roles
+    roles = topology.node_roles
     for i, node in enumerate(core):
         if node not in roles:
-            message = f"topology {shape.name!r} has no node {node!r}"
+            message = f"topology {topology.name!r} has no node {node!r}"
             report(f"liveness.core[{i}]", message, allowed=", ".join(roles), near=nearest(node, roles))
-    members = shape.names(shape.etcd_role)
+    members = topology.names(topology.etcd_role)
     quorum = len(members) // 2 + 1
     found = len(set(members) & set(core))
     if found < quorum:
         allowed = f"at least {quorum} of {', '.join(members)}"
         report("liveness.core", f"has no quorum: {found} of {len(members)} etcd members", allowed=allowed)
     for names, what in (
-        (shape.names("control-plane"), "API server"),
-        (shape.names("load-balancer"), "load balancer"),
+        (topology.names("control-plane"), "API server"),
+        (topology.names("load-balancer"), "load balancer"),
     ):
         if names and not set(names) & set(core):
             report("liveness.core", f"has no {what}", allowed=f"a core with {join_or(names)}")
 
 
-def _check_needs_no_api(shape: Topology, spec: Experiment, report: Report) -> None:
-    message = f"topology {shape.name!r} has no control plane"
+def _check_needs_no_api(topology: Topology, spec: Experiment, report: Report) -> None:
+    message = f"topology {topology.name!r} has no control plane"
     able = join_or([name for name, kind in WORKLOADS.items() if not kind.api])
     for i, workload in enumerate(spec.workloads):
         if WORKLOADS[workload.type].api:
@@ -333,74 +316,23 @@ def _check_needs_no_api(shape: Topology, spec: Experiment, report: Report) -> No
             report(f"expect.recovery.{phase}", message, allowed="raft_election, first_write")
 
 
-def _check_target(shape: Topology, target: Target, path: str, report: Report) -> None:
+def _check_target(topology: Topology, targets: Targets, target: Target, path: str, report: Report) -> None:
     """Report a target that selects no node or no process."""
-    roles = shape.node_roles
-    select = target.select
-    if _NODE_NAME.fullmatch(select) and select not in roles:
-        message = f"topology {shape.name!r} has no node {select!r}"
-        report(path, message, allowed=", ".join(roles), near=nearest(select, roles))
+    roles, select = topology.node_roles, target.select
+    if select not in SELECTORS and select not in roles:
+        if NODE_NAME.fullmatch(select):  # `experiment` reports other names
+            message = f"topology {topology.name!r} has no node {select!r}"
+            report(path, message, allowed=", ".join(roles), near=nearest(select, roles))
         return
-    if not _NODE_NAME.fullmatch(select) and select not in _GROUPS:
-        return  # `experiment` has reported it
-    hit = _selected_roles(shape, select)
-    if not hit:
-        allowed = ", ".join(dict.fromkeys(roles.values()))
-        report(path, f"topology {shape.name!r} has no {select}", allowed=allowed)
-    elif target.component is not None and not any(target.component in components(shape, role) for role in hit):
-        has = sorted({component for role in hit for component in components(shape, role)})
-        message = f"{target.component} does not run on {select} of {shape.name!r}"
-        report(f"{path}.component", message, allowed=", ".join(has))
-    elif target.take == "minority" and len(hit) < 3:
+    count, running = targets.count(select), targets.components(targets.candidates(select))
+    if not count:
+        report(path, f"topology {topology.name!r} has no {select}", allowed=", ".join(dict.fromkeys(roles.values())))
+    elif target.component is not None and target.component not in running:
+        message = f"{target.component} does not run on {select} of {topology.name!r}"
+        report(f"{path}.component", message, allowed=", ".join(running))
+    elif target.take == "minority" and count < 3:
         allowed = "one, majority or all, or a topology with at least three of them"
-        report(f"{path}.take", f"{len(hit)} nodes have no minority", allowed=allowed)
-
-
-def _candidates(shape: Topology, select: str) -> list[str]:
-    """Return the names of all nodes that a target may mean, at any time."""
-    roles = shape.node_roles
-    if select == "all":
-        return list(roles)
-    if select in ("etcd", "etcd-leader", "etcd-followers"):
-        return shape.names(shape.etcd_role)
-    if select in LEADERS:
-        return shape.names("control-plane")
-    return [name for name, role in roles.items() if select in (name, role)]
-
-
-def _selected_roles(shape: Topology, select: str) -> list[Role]:
-    """Return the role of each node that a target selects."""
-    roles = shape.node_roles
-    hosts = [role for role in roles.values() if role == shape.etcd_role]
-    control_planes: list[Role] = [role for role in roles.values() if role == "control-plane"]
-    if select in roles:
-        return [roles[select]]
-    if select == "all":
-        return list(roles.values())
-    if select == "etcd":
-        return hosts
-    if select == "etcd-followers":
-        return hosts[1:]
-    if select in LEADERS:
-        return hosts[:1] if select == "etcd-leader" else control_planes[:1]
-    return [role for role in roles.values() if role == select]
-
-
-def components(shape: Topology, role: Role) -> list[str]:
-    """Return the processes of a node of this role."""
-    if role == "load-balancer":
-        return ["load-balancer"]
-    own = {
-        "control-plane": [
-            "kube-apiserver",
-            "kube-controller-manager",
-            "kube-scheduler",
-            "cloud-controller-manager",
-            "kube-proxy",
-        ],
-        "worker": ["kube-proxy"],
-    }.get(role, [])
-    return [*(["etcd"] if role == shape.etcd_role else []), *own, "kubelet"]
+        report(f"{path}.take", f"{count} nodes have no minority", allowed=allowed)
 
 
 # ---- a scenario
@@ -425,15 +357,15 @@ def scenario(spec: Scenario | ScenarioFile, report: Report) -> None:
             report(f"branches[{i}].at", f"found {format_duration(branch.at_s)}", allowed=allowed)
 
 
-def simulated(shape: Topology, report: Report, path: str | None = None) -> None:
+def simulated(topology: Topology, report: Report, path: str | None = None) -> None:
     """Report programs that cannot run in virtual time. `path`: the field that chooses the topology, if any."""
     message = "cannot run in the simulated world"
-    if shape.etcd.engine == "etcd":
+    if topology.etcd.engine == "etcd":
         allowed = "world: real, or engine: pysyncobj"
-        report(path or "etcd.engine", f"the real etcd of {shape.name!r} {message}", allowed=allowed)
-    if shape.load_balancer.engine == "haproxy":
+        report(path or "etcd.engine", f"the real etcd of {topology.name!r} {message}", allowed=allowed)
+    if topology.load_balancer.engine == "haproxy":
         allowed = "world: real, or engine: embedded"
-        report(path or "load_balancer.engine", f"the HAProxy of {shape.name!r} {message}", allowed=allowed)
+        report(path or "load_balancer.engine", f"the HAProxy of {topology.name!r} {message}", allowed=allowed)
 
 
 # ---- valid, but unwise
@@ -441,16 +373,16 @@ def simulated(shape: Topology, report: Report, path: str | None = None) -> None:
 
 def advice(scenario: Scenario) -> list[str]:
     """Return notes for the author of a valid scenario."""
-    shape, spec = scenario.topology, scenario.experiment
-    members = shape.count(shape.etcd_role)
+    topology, spec = scenario.topology, scenario.experiment
+    members = topology.count(topology.etcd_role)
     notes = []
     if members % 2 == 0:
         notes.append(f"{members} etcd members tolerate no more failures than {members - 1}")
     has_paths = any("/" in name or name.endswith((".yaml", ".yml")) for name in spec.topologies)  # maybe to this one
-    if shape.name not in spec.topologies and not has_paths:
-        notes.append(f"{spec.name} makes its claim for {', '.join(spec.topologies)}, not for {shape.name}")
+    if topology.name not in spec.topologies and not has_paths:
+        notes.append(f"{spec.name} makes its claim for {', '.join(spec.topologies)}, not for {topology.name}")
     for i, fault in enumerate(spec.faults):
-        if (lost := wiped_majority(shape, fault)) is not None:
+        if (lost := wiped_majority(topology, fault)) is not None:
             notes.append(f"faults[{i}] {lost}")
     return notes
 
@@ -464,13 +396,13 @@ def hints(experiment: Experiment) -> list[str]:
     ]
 
 
-def wiped_majority(shape: Topology, fault: Fault) -> str | None:
+def wiped_majority(topology: Topology, fault: Fault) -> str | None:
     """Return what a fault does that wipes the disks of a majority, as the predicate of a sentence."""
-    members = shape.count(shape.etcd_role)
-    wiped = faults.count_taken(fault.target, len(_selected_roles(shape, fault.target.select)))
+    members = topology.count(topology.etcd_role)
+    wiped = Targets.of(topology).taken(fault.target)
     if fault.fault != "wipe-disk" or members - wiped >= members // 2 + 1:
         return None
     return (
-        f"wipes the disks of {wiped} of {members} etcd members of {shape.name} at once. Without a majority that still "
-        "has its data, acknowledged writes are lost or stay unavailable"
+        f"wipes the disks of {wiped} of {members} etcd members of {topology.name} at once. Without a majority that "
+        "still has its data, acknowledged writes are lost or stay unavailable"
     )

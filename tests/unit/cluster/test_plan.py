@@ -15,8 +15,8 @@ from ha.cluster.manifests import IMAGES
 from ha.cluster.plan import Plan, plan
 from ha.cluster.prometheus import prometheus_config
 from ha.node import kubelet
-from ha.spec import rules
 from ha.spec.load import load_topology
+from ha.spec.targets import components
 
 
 def planned(name: str, *, member_link_faults: bool = False, **etcd: object) -> Plan:
@@ -101,7 +101,7 @@ def test_kubelets_use_the_endpoint_and_controllers_the_local_api_server() -> Non
 def test_planned_components_match_the_rules_for_fault_targets(name: str) -> None:
     plan_ = planned(name)
     for node in plan_.nodes.values():
-        assert sorted(node.components) == sorted(rules.components(plan_.topology, node.role))
+        assert sorted(node.components) == sorted(components(plan_.topology, node.role))
 
 
 def test_every_kubernetes_node_runs_kube_proxy() -> None:

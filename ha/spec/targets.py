@@ -1,0 +1,125 @@
+"""What the target of a fault selects. The checks of a file and the run use the same table, so they cannot disagree.
+
+`Targets` names no system: it combines the nodes of a cluster with a table of selectors. `SELECTORS` and `components`
+are the vocabulary of Kubernetes.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import Literal, NamedTuple, Protocol
+
+from ha.spec.model import Target, Topology
+from ha.spec.vocabulary import ROLES, Component, Role
+
+
+class Selector(NamedTuple):
+    """The nodes that have a role and run a component. None matches every node."""
+
+    role: str | None = None
+    component: str | None = None
+    part: Literal["all", "leader", "followers"] = "all"
+    """The leader of the component and its followers are resolved when the fault is injected."""
+
+
+SELECTORS: Mapping[str, Selector] = {
+    "all": Selector(),
+    **{role: Selector(role=role) for role in ROLES},
+    "etcd": Selector(component="etcd"),  # stacked or external
+    "etcd-leader": Selector(component="etcd", part="leader"),
+    "etcd-followers": Selector(component="etcd", part="followers"),
+    "scheduler-leader": Selector(component="kube-scheduler", part="leader"),
+    "controller-manager-leader": Selector(component="kube-controller-manager", part="leader"),
+    "cloud-controller-manager-leader": Selector(component="cloud-controller-manager", part="leader"),
+}
+LEADERS = tuple(name for name, selector in SELECTORS.items() if selector.part != "all")
+NODE_NAME = re.compile(r"(control-plane|worker|etcd)-[1-9][0-9]*")
+CONTROL_PLANE: tuple[Component, ...] = (
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "cloud-controller-manager",
+)
+_COMPONENTS: Mapping[Role, Sequence[Component]] = {
+    "control-plane": (*CONTROL_PLANE, "kube-proxy", "kubelet"),
+    "worker": ("kube-proxy", "kubelet"),
+    "etcd": ("kubelet",),
+    "load-balancer": ("load-balancer",),
+}
+
+
+def components(topology: Topology, role: Role) -> list[str]:
+    """Return the processes of a node of this role."""
+    return [*(["etcd"] if role == topology.etcd_role else []), *_COMPONENTS[role]]
+
+
+def count_taken(target: Target, selected: int) -> int:
+    """Return how many of the `selected` nodes a fault hits."""
+    if selected == 0:
+        return 0
+    parts = {"one": 1, "minority": (selected - 1) // 2, "majority": selected // 2 + 1, "all": selected}
+    return parts[target.take]
+
+
+def is_fixed(target: Target) -> bool:
+    """Report whether a target means the same nodes at any time."""
+    return target.take == "all" and target.select not in LEADERS
+
+
+class Node(Protocol):
+    @property
+    def role(self) -> str: ...
+    @property
+    def components(self) -> Sequence[str]: ...
+
+
+class _PlannedNode(NamedTuple):
+    role: str
+    components: Sequence[str]
+
+
+class Targets:
+    """Interprets `select`, the name of a selector or of a node, in one cluster. `nodes` are by name."""
+
+    def __init__(self, nodes: Mapping[str, Node], selectors: Mapping[str, Selector] = SELECTORS) -> None:
+        self.nodes = nodes
+        self._selectors = selectors
+
+    @classmethod
+    def of(cls, topology: Topology) -> Targets:
+        return cls({name: _PlannedNode(role, components(topology, role)) for name, role in topology.node_roles.items()})
+
+    def candidates(self, select: str) -> list[str]:
+        """Return all nodes that may be selected at some time, in order."""
+        if select not in self._selectors:
+            return [select] if select in self.nodes else []
+        role, component, _ = self._selectors[select]
+        return [
+            name
+            for name, node in self.nodes.items()
+            if role in (None, node.role) and component in (None, *node.components)
+        ]
+
+    def count(self, select: str) -> int:
+        """Return how many nodes are selected at one time."""
+        found = len(self.candidates(select))
+        part = self._selectors.get(select, Selector()).part
+        return {"all": found, "leader": min(found, 1), "followers": max(found - 1, 0)}[part]
+
+    def taken(self, target: Target) -> int:
+        """Return how many nodes a fault hits."""
+        return count_taken(target, self.count(target.select))
+
+    def components(self, nodes: Iterable[str]) -> list[str]:
+        """Return the components that run on any of the nodes, sorted."""
+        return sorted({component for name in nodes for component in self.nodes[name].components})
+
+    async def select(self, select: str, find_leader: Callable[[str], Awaitable[str]]) -> list[str]:
+        """Return the nodes that are selected now. `find_leader` returns the node on which a component leads."""
+        _, component, part = self._selectors.get(select, Selector())
+        if part == "all":
+            return self.candidates(select)
+        assert component is not None, "only a component has a leader"
+        leader = await find_leader(component)
+        return [leader] if part == "leader" else [name for name in self.candidates(select) if name != leader]
