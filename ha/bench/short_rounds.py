@@ -25,6 +25,7 @@ from ha.check.summary import group_of
 from ha.cluster.cluster import Cluster
 from ha.cluster.plan import plan
 from ha.cluster.view import View
+from ha.cluster.workloads.drivers import Load
 from ha.experiment import worlds
 from ha.experiment.judge import fault_records
 from ha.history import Event, FaultEvent, Operation
@@ -33,7 +34,6 @@ from ha.history.result import Window
 from ha.spec import Experiment, Fault, Scenario, rules
 from ha.spec.faults import FAULT_KINDS, INSTANT
 from ha.spec.workloads import WORKLOADS
-from ha.workload import Load
 from ha.world import Host, Random, World, sim
 
 _READY_S = 60.0

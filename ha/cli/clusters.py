@@ -28,7 +28,7 @@ from ha.cli.local_clusters import (
     local_clusters,
 )
 from ha.cli.repeat import command
-from ha.experiment.cluster_state import ClusterState
+from ha.cluster.cluster_state import ClusterState
 from ha.experiment.programs import locate_programs
 from ha.report.progress import StepProgress
 from ha.report.text import plural

@@ -17,8 +17,8 @@ import msgspec
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import KeeperArguments, LocalCluster, local_cluster
 from ha.cluster.cluster import NotReadyError
+from ha.cluster.keep import ServePage, keep
 from ha.experiment import worlds
-from ha.experiment.keep import ServePage, keep
 from ha.experiment.programs import locate_programs
 from ha.spec import Topology
 from ha.spec.load import load_topology

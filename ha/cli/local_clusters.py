@@ -20,7 +20,7 @@ import msgspec
 
 from ha.cli import errors
 from ha.cli.errors import CommandError
-from ha.experiment.cluster_state import ClusterState
+from ha.cluster.cluster_state import ClusterState
 from ha.spec import Engine, LoadBalancerEngine, TimingsPreset
 from ha.spec.vocabulary import NetworkName
 from ha.world.real import daemon

@@ -20,10 +20,10 @@ from ha.cli.interrupts import is_interrupt
 from ha.cli.json_output import show_json
 from ha.cli.local_clusters import Condition, DamagedError, LocalCluster, existing_cluster, local_clusters
 from ha.cli.quorum import Members, quorum_loss
+from ha.cluster.cluster_state import ClusterState
 from ha.cluster.ports import KUBE_PROXY
 from ha.cluster.view import MemberStatus, leader_of, member_status
 from ha.etcd import REFUSED, SERVING
-from ha.experiment.cluster_state import ClusterState
 from ha.history.result import NodeRecord
 from ha.http import Client, HttpError
 from ha.kube.client import KubeClient

@@ -24,7 +24,7 @@ from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import running_cluster
 from ha.cli.quorum import Members, quorum_loss
-from ha.experiment.cluster_state import ClusterState
+from ha.cluster.cluster_state import ClusterState
 from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
 from ha.metrics import parse

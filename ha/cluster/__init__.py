@@ -7,21 +7,14 @@ observer                 watches a cluster from outside and records every change
 kubeconfig, prometheus   the configuration files for kubectl and Prometheus
 """
 
-from pkgutil import resolve_name
+from ha.aliases import aliases
 
-_MODULES = {
-    "Cluster": "cluster",
-    "NotReadyError": "cluster",
-    "Observer": "observer",
-    "NodePlan": "plan",
-    "Plan": "plan",
-    "NoLeaderSeenError": "view",
-    "View": "view",
-}
-
-
-def __getattr__(name: str) -> object:
-    """Import an export of the first release on demand: the plan imports every component, which takes long."""
-    if name not in _MODULES:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return resolve_name(f"{__name__}.{_MODULES[name]}:{name}")
+__getattr__ = aliases(  # on demand: the plan imports every component, which takes long
+    __name__,
+    {
+        "ha.cluster.cluster": ["Cluster", "NotReadyError"],
+        "ha.cluster.observer": ["Observer"],
+        "ha.cluster.plan": ["NodePlan", "Plan"],
+        "ha.cluster.view": ["NoLeaderSeenError", "View"],
+    },
+)

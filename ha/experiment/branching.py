@@ -22,7 +22,7 @@ from typing import NamedTuple, NoReturn, cast
 
 import msgspec
 
-from ha.experiment.monitors import RareState
+from ha.cluster.monitors import RareState
 from ha.experiment.simulation import run_scenario
 from ha.experiment.steering import Course, Pause, stages
 from ha.history.result import Run

@@ -23,8 +23,8 @@ from ha.check.linearizability import Linearizability, counterexample
 from ha.check.load import idle_workloads, overload, unsent
 from ha.check.store_facts import Facts
 from ha.check.violation import Violation
+from ha.cluster.invariants import invariants
 from ha.experiment.environment import machine, versions
-from ha.experiment.invariants import invariants
 from ha.experiment.recording import Recording
 from ha.experiment.run import Observed, Underway
 from ha.history import AVAILABILITY_ONLY, ComponentExit, Event, FaultEvent, Operation, ProcessRestart

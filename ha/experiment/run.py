@@ -21,21 +21,22 @@ from ha.check.load import TimerSample
 from ha.check.violation import Violation
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.cluster import Cluster, NotReadyError
+from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
+from ha.cluster.pod_runs import PodRuns
 from ha.cluster.view import View
+from ha.cluster.workloads.drivers import Load
 from ha.experiment import environment
 from ha.experiment.failures import unwrapped_errors
-from ha.experiment.final import Inspection
 from ha.experiment.liveness import wait_serving
-from ha.experiment.pod_runs import PodRuns
 from ha.experiment.recording import Recording
 from ha.history import ComponentExit, Operation, PhaseEvent
 from ha.history.result import ArrivalCounts
 from ha.spec import Experiment, Scenario, rules
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.vocabulary import NetworkName
-from ha.workload import Arrivals, Load, NotSetUpError
+from ha.workload import Arrivals, NotSetUpError
 from ha.world import Host, World
 from ha.world.real.machine_load import sample_timers
 

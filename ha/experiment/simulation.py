@@ -11,14 +11,14 @@ from time import monotonic  # noqa: TID251  (the result contains the real durati
 import msgspec
 
 from ha.cluster.cluster import NotReadyError
+from ha.cluster.hiccups import hiccups
+from ha.cluster.monitors import monitored
 from ha.cluster.plan import plan
+from ha.cluster.small_buffers import small_buffers
 from ha.experiment.failures import unwrapped_errors
-from ha.experiment.hiccups import hiccups
 from ha.experiment.judge import judge
-from ha.experiment.monitors import monitored
 from ha.experiment.recording import Listener, Recording
 from ha.experiment.run import Observed, execute
-from ha.experiment.small_buffers import small_buffers
 from ha.experiment.steering import Course, Pause, Steering
 from ha.history import PhaseEvent
 from ha.history.result import Run

@@ -16,8 +16,8 @@ from typing import NamedTuple
 import msgspec
 import trio
 
+from ha.cluster.monitors import Findings, RareState, Sighting
 from ha.experiment.judge import violations_so_far
-from ha.experiment.monitors import Findings, RareState, Sighting
 from ha.experiment.run import Underway
 from ha.history import Event, Operation
 from ha.spec import Checker, Fault, Scenario

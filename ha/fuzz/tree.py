@@ -23,8 +23,8 @@ from typing import NamedTuple, get_args
 from msgspec.structs import replace
 
 from ha.chaos.injector import describe
+from ha.cluster.monitors import RareState, Sighting
 from ha.experiment.branching import BranchingSimulator
-from ha.experiment.monitors import RareState, Sighting
 from ha.fuzz import trial
 from ha.fuzz.features import State
 from ha.fuzz.paths import Path

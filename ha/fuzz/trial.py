@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import get_args
 
+from ha.cluster.monitors import RareState
 from ha.experiment.branching import BranchingSimulator
-from ha.experiment.monitors import RareState
 from ha.experiment.simulation import run_scenario
 from ha.experiment.steering import Pause
 from ha.fuzz.paths import Path

@@ -66,7 +66,7 @@ async def serve_page(
     now_s: Callable[[], float],
     task_status: trio.TaskStatus[str],
 ) -> None:
-    """Serve the page of a cluster that stays up. See `ha.experiment.keep`. Errors are in the log ``clients/up.log``."""
+    """Serve the page of a cluster that stays up. See `ha.cluster.keep`. Errors are in the log ``clients/up.log``."""
     seen = Observations(plan.records(), is_sparse=True)
     faults.on_event = seen.event
     server = Server(

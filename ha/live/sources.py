@@ -14,11 +14,12 @@ import trio
 
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan
+from ha.cluster.workloads.drivers import Load
 from ha.experiment.manual_faults import ManualFaults
 from ha.history import Event, Operation
 from ha.live.observations import Observations
 from ha.spec import Workload
-from ha.workload import Arrivals, Load, NotSetUpError
+from ha.workload import Arrivals, NotSetUpError
 from ha.world import Host
 
 _POLL_S, _CALM_POLL_S = 0.1, 1.0

@@ -1,21 +1,8 @@
-"""Clients that load a cluster and record the history of their operations.
+"""Runs clients and records the history of their operations. The system under test supplies the clients.
 
-Clients of the API go through the load balancer, clients of etcd use its members directly.
-
-    load          `Load` runs all workloads of an experiment: set up, run, read back
-    register, create, deployment, store, put, lock, watch
-                  the types of workloads
-    cached_read, service, rollout
-                  workloads that only measure whether users are served
-    pods          deploys Pods and waits for them
-    context       what every workload gets, and helpers to run clients
-    clients       clients of the API and of etcd members
-    configmaps    operations of API clients as requests, and their responses as outcomes
-    store_calls   the same for clients of etcd
-    store_driver  runs clients of etcd with a generator of requests for each
-    watchers      watches of etcd and of the API that resume after every interruption
-    pacing        open and closed loops, back-off after failures
-    recorder      results of requests, and the history
+load      `LoadGenerator` runs the `Driver` of each workload: set up, run, read back
+pacing    open and closed loops, back-off after failures
+recorder  results of requests, and the history
 
 A checker can rely on three properties of a history. Every request that may have reached a server is recorded, with the
 time when it began and ended, and with an outcome that claims no more than the client knows. No request is sent twice
@@ -24,9 +11,10 @@ under one identity. No two writes have the same value.
 
 from __future__ import annotations
 
-from ha.workload.context import NotSetUpError
-from ha.workload.load import Load
+from ha.aliases import aliases
+from ha.workload.load import Context, Driver, LoadGenerator, NotSetUpError
 from ha.workload.pacing import Arrivals
 from ha.workload.recorder import Recorder
 
-__all__ = ["Arrivals", "Load", "NotSetUpError", "Recorder"]
+__all__ = ["Arrivals", "Context", "Driver", "LoadGenerator", "NotSetUpError", "Recorder"]
+__getattr__ = aliases(__name__, {"ha.cluster.workloads.drivers": ["Load"]})

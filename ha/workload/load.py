@@ -5,30 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from typing import Protocol
 
 import trio
 
 from ha.history import Operation
 from ha.history.watch import WatchRecord
-from ha.spec import Workload, WorkloadType
-from ha.workload.cached_read import CachedRead
-from ha.workload.churn import Churn
-from ha.workload.context import Context, NotSetUpError
-from ha.workload.create import Create
-from ha.workload.deployment import Deployment, StatefulSet
-from ha.workload.eviction import Eviction
-from ha.workload.lock import lock_driver
+from ha.spec import Workload
 from ha.workload.pacing import Arrivals
-from ha.workload.put import put_driver
-from ha.workload.query import Query
 from ha.workload.recorder import Recorder
-from ha.workload.register import Register
-from ha.workload.rollout import Replacement, Rollout
-from ha.workload.service import Service
-from ha.workload.store import Store
-from ha.workload.watch import Watch
-from ha.world import Address, Host
+from ha.world import Host
 
 PATIENCE_S = 60.0
 
@@ -49,41 +36,40 @@ class Driver(Protocol):
         ...
 
 
-DRIVERS: Mapping[WorkloadType, Callable[[Context], Driver]] = {
-    "register": Register,
-    "create": Create,
-    "cached-read": CachedRead,
-    "service": Service,
-    "rollout": Rollout,
-    "replacement": Replacement,
-    "deployment": Deployment,
-    "stateful-set": StatefulSet,
-    "eviction": Eviction,
-    "churn": Churn,
-    "query": Query,
-    "store": Store,
-    "put": put_driver,
-    "lock": lock_driver,
-    "watch": Watch,
-}
+class NotSetUpError(Exception):
+    """A workload could not be set up in time. The message contains the last error."""
 
 
-class Load:
-    """All clients of a run.
+@dataclass(frozen=True)
+class Context:
+    """One workload of a run. `name` is unique, and a prefix of all its keys and values."""
 
-    They use the API at `server` (None: there is none), the etcd members at `members`, and Services through the nodes at
-    `pod_nodes`. `record` receives every operation when it ends, and `record_watch` every message of a watch. `now_s`:
-    the clock of the run. Workloads have the name of their type; the second one of a type is ``register-2``.
+    name: str
+    spec: Workload
+    workloads: Mapping[str, Workload]
+    """All workloads of the run, by name."""
+    host: Host
+    recorder: Recorder
+    record_watch: Callable[[WatchRecord], None]
+    timeout_s: float
+    """Timeout of each request."""
+    patience_s: float
+    """Time limit for set-up and for reading back."""
+
+
+class LoadGenerator:
+    """All clients of a run. `driver` returns the driver of a workload: see `ha.system.Running`.
+
+    `record` receives every operation when it ends, and `record_watch` every message of a watch. `now_s`: the clock of
+    the run. Workloads have the name of their type; the second one of a type is ``register-2``.
     """
 
     def __init__(
         self,
         workloads: Sequence[Workload],
+        driver: Callable[[Context], Driver],
         *,
         host: Host,
-        server: Address | None,
-        members: Mapping[str, Address],
-        pod_nodes: Sequence[str],
         record: Callable[[Operation], None],
         record_watch: Callable[[WatchRecord], None],
         now_s: Callable[[], float],
@@ -94,15 +80,12 @@ class Load:
         self._workloads = dict(zip(_names(workloads), workloads, strict=True))
         self._arrivals: dict[str, Arrivals] = {}
         self._drivers: dict[str, Driver] = {
-            name: DRIVERS[spec.type](
+            name: driver(
                 Context(
                     name=name,
                     spec=spec,
                     workloads=self._workloads,
                     host=host,
-                    server=server,
-                    members=members,
-                    pod_nodes=pod_nodes,
                     recorder=self._recorder,
                     record_watch=record_watch,
                     timeout_s=timeout_s,

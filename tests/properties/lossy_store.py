@@ -11,15 +11,15 @@ from heapq import heappop, heappush
 from itertools import count
 from random import Random
 
+from ha.cluster.workloads import store_calls
+from ha.cluster.workloads.store import StoreRequests
+from ha.cluster.workloads.store_driver import all_keys
 from ha.etcd import api, txn, wire
 from ha.etcd.commands import LeaseExpire, encode
 from ha.etcd.machine import EtcdMachine
 from ha.history import Operation
 from ha.history.store import LeaseGrant, LeaseKeepAlive, Range, StoreCall, StoreRequest
 from ha.http import Response
-from ha.workload import store_calls
-from ha.workload.store import StoreRequests
-from ha.workload.store_driver import all_keys
 
 _TYPES = {
     "/v3/kv/put": api.PutRequest,

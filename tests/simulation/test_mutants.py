@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from ha.experiment import final
+from ha.cluster import final
 from ha.experiment.simulation import run_scenario
 from ha.history.result import Result
 from ha.mutants import registry

@@ -17,7 +17,7 @@ from ha.history import PhaseEvent
 from ha.spec import Experiment, Scenario, Workload
 from ha.spec.load import load_topology
 from ha.spec.timings import FAST
-from ha.workload import Load, NotSetUpError
+from ha.workload import LoadGenerator, NotSetUpError
 from ha.world.sim import EscapeError
 
 
@@ -94,7 +94,7 @@ def test_a_cluster_that_rejects_the_clients_fails(monkeypatch: pytest.MonkeyPatc
         await trio.sleep(1)
         raise NotSetUpError("workload register: no response")
 
-    monkeypatch.setattr(Load, "set_up", set_up)
+    monkeypatch.setattr(LoadGenerator, "set_up", set_up)
     run, _ = run_scenario(undisturbed(), seed=6)
     assert (run.result.verdict, run.result.convicted_by) == ("fail", ["ready"])
     assert "workload register: no response" in run.result.reason

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from ha.experiment.monitors import Sighting
+from ha.cluster.monitors import Sighting
 from ha.experiment.steering import Pause
 from ha.fuzz.features import State
 from ha.history import FaultEvent, MemberSample

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 import pytest
 import trio
 
+from ha.cluster.workloads.drivers import Load
 from ha.history import Operation
 from ha.history.watch import WatchRecord
 from ha.spec import Workload
-from ha.workload import Load
 from ha.world import Address, Listener, Network, Stream
 from tests.fakes.world import FakeWorld
 from tests.unit.workload.fake_api import PORT, FakeApi

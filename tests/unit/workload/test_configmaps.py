@@ -4,9 +4,9 @@ import json
 
 import pytest
 
+from ha.cluster.workloads.clients import unanswered
+from ha.cluster.workloads.configmaps import call, interpret
 from ha.http import ConnectError, ConnectionLost, ProtocolError, RequestTimeout, Response
-from ha.workload.clients import unanswered
-from ha.workload.configmaps import call, interpret
 from tests.unit.workload.fake_api import status
 
 OBJECT = json.dumps({"metadata": {"name": "a", "resourceVersion": "17"}, "data": {"value": "v"}}).encode()

@@ -9,10 +9,10 @@ import trio
 from ha.check.durability import lost_writes, unverified_keys
 from ha.check.linearizability import check
 from ha.check.watch_cache import invented_reads
+from ha.cluster.workloads.drivers import DRIVERS
 from ha.http import Response
 from ha.spec import Workload, WorkloadType
 from ha.workload import NotSetUpError
-from ha.workload.load import DRIVERS
 from tests.unit.workload.fake_api import status
 
 REGISTER = Workload(type="register", clients=4, keys=3, rate_per_s=100)

@@ -6,10 +6,10 @@ from collections import Counter
 from itertools import count
 from typing import Any
 
+from ha.cluster.workloads.lock import LockRequests
+from ha.cluster.workloads.store_driver import TTL_S
 from ha.history import Operation
 from ha.history.store import Delete, LeaseGrant, LeaseKeepAlive, Put, StoreAnswer, StoreCall, Txn
-from ha.workload.lock import LockRequests
-from ha.workload.store_driver import TTL_S
 from ha.world import Random
 
 TAKEN = StoreAnswer(7, succeeded=True, responses=[StoreAnswer()])

@@ -7,6 +7,8 @@ from itertools import count
 
 import msgspec
 
+from ha.cluster.workloads.store import StoreRequests
+from ha.cluster.workloads.store_driver import TTL_S, all_keys
 from ha.history import Operation
 from ha.history.store import (
     Compact,
@@ -20,8 +22,6 @@ from ha.history.store import (
     StoreRequest,
     Txn,
 )
-from ha.workload.store import StoreRequests
-from ha.workload.store_driver import TTL_S, all_keys
 from ha.world import Random
 
 KEYS = ["store/0", "store/1", "store/2"]

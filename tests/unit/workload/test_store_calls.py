@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from ha.cluster.workloads.store_calls import body, interpret, key_of, path, type_of
 from ha.history.store import (
     Compact,
     Compare,
@@ -21,7 +22,6 @@ from ha.history.store import (
     Version,
 )
 from ha.http import Response
-from ha.workload.store_calls import body, interpret, key_of, path, type_of
 
 HEADER = {"revision": "9", "raft_term": "2"}
 KV = {"key": "YQ==", "value": "dg==", "create_revision": "3", "mod_revision": "8", "version": "2", "lease": "7"}

@@ -2,19 +2,19 @@ from __future__ import annotations
 
 import trio
 
+from ha.cluster.workloads.context import ClusterContext
+from ha.cluster.workloads.watchers import ApiWatcher
 from ha.history.watch import WatchBegun
 from ha.http import Response
 from ha.spec import Workload
-from ha.workload.context import Context
 from ha.workload.recorder import Recorder
-from ha.workload.watchers import ApiWatcher
 from ha.world import Address
 from tests.unit.workload.conftest import Bench
 from tests.unit.workload.fake_api import PORT
 
 
 async def test_a_list_counts_as_progress_only_once_it_is_recorded(bench: Bench, autojump_clock: object) -> None:
-    context = Context(
+    context = ClusterContext(
         name="watch",
         spec=Workload(type="watch"),
         workloads={},

@@ -1,0 +1,128 @@
+"""What the workloads of Kubernetes get, and helpers to run their clients."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+import trio
+
+from ha.cluster.workloads.clients import ApiClient, Connection, StoreClient
+from ha.history import Operation
+from ha.workload import Arrivals, Context
+from ha.world import Address
+
+C = TypeVar("C", bound=Connection)
+
+
+@dataclass(frozen=True)
+class ClusterContext(Context):
+    """One workload, and the addresses of the cluster."""
+
+    server: Address | None
+    """The control-plane endpoint. None: there is no API server."""
+    members: Mapping[str, Address]
+    """The client address of each etcd member."""
+    pod_nodes: Sequence[str]
+    """The addresses of the nodes that run the Pods of users."""
+
+    def api_clients(self) -> list[ApiClient]:
+        """Return the clients of the workload."""
+        return [
+            ApiClient(
+                self.name,
+                number,
+                host=self.host,
+                server=self.endpoint,
+                recorder=self.recorder,
+                timeout_s=self.timeout_s,
+            )
+            for number in range(self.spec.clients)
+        ]
+
+    def store_client(self, number: int) -> StoreClient:
+        """Return a new client of an etcd member. Consecutive numbers get consecutive members."""
+        member = list(self.members)[number % len(self.members)]
+        return StoreClient(
+            self.name,
+            number,
+            host=self.host,
+            member=member,
+            server=self.members[member],
+            recorder=self.recorder,
+            timeout_s=self.timeout_s,
+        )
+
+    @property
+    def endpoint(self) -> Address:
+        """The control-plane endpoint."""
+        assert self.server is not None, "ha.spec rejects API workloads on topologies without an API server"
+        return self.server
+
+
+async def for_each(clients: Sequence[C], work: Callable[[C], Awaitable[None]]) -> None:
+    """Run `work` for all clients concurrently, then disconnect them."""
+
+    async def one(client: C) -> None:
+        try:
+            await work(client)
+        finally:
+            await client.disconnect()
+
+    async with trio.open_nursery() as nursery:
+        for client in clients:
+            nursery.start_soon(one, client)
+
+
+async def take_turns(
+    clients: Sequence[C], arrivals: Arrivals, turn: Callable[[C], Awaitable[object]], until: trio.Event
+) -> None:
+    """Give each arrival to a free client, until `until` is set and all requests have ended."""
+
+    async def work(client: C) -> None:
+        while await arrivals.wait(until):
+            client.late_s = client.unserved_for_s() if arrivals.rate_per_s is None else arrivals.lateness_s
+            await turn(client)
+            await client.back_off(until)
+
+    await for_each(clients, work)
+
+
+async def retry(client: Connection, attempt: Callable[[], Awaitable[str | None]], *, patience_s: float) -> str | None:
+    """Call `attempt` until it returns None. After `patience_s` return its last error."""
+    deadline = trio.current_time() + patience_s
+    while True:
+        error = await attempt()
+        if error is None or trio.current_time() >= deadline:
+            return error
+        await client.pause()
+
+
+def share(keys: Sequence[str], client: C, clients: Sequence[C]) -> Sequence[str]:
+    """Divide the keys among the clients, and return those of one client."""
+    return keys[client.number :: len(clients)]
+
+
+async def read_all(clients: Sequence[ApiClient], keys: Sequence[str], *, patience_s: float) -> list[Operation]:
+    """Read every key until it succeeds. A client that runs out of time skips the rest of its keys.
+
+    There is no list request: an API server may serve it from a cache, even if the store has lost the data.
+    """
+    final: list[Operation] = []
+
+    async def read(client: ApiClient, key: str) -> str | None:
+        operation = await client.invoke("read", key)
+        if operation.outcome != "ok":
+            return f"{key}: {operation.error}"
+        final.append(operation)
+        return None
+
+    async def work(client: ApiClient) -> None:
+        for key in share(keys, client, clients):
+            if await retry(client, partial(read, client, key), patience_s=patience_s) is not None:
+                return
+
+    await for_each(clients, work)
+    return final

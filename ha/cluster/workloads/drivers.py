@@ -1,0 +1,82 @@
+"""The driver of each type of workload."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+
+from ha.cluster.workloads.cached_read import CachedRead
+from ha.cluster.workloads.churn import Churn
+from ha.cluster.workloads.context import ClusterContext
+from ha.cluster.workloads.create import Create
+from ha.cluster.workloads.deployment import Deployment, StatefulSet
+from ha.cluster.workloads.eviction import Eviction
+from ha.cluster.workloads.lock import lock_driver
+from ha.cluster.workloads.put import put_driver
+from ha.cluster.workloads.query import Query
+from ha.cluster.workloads.register import Register
+from ha.cluster.workloads.rollout import Replacement, Rollout
+from ha.cluster.workloads.service import Service
+from ha.cluster.workloads.store import Store
+from ha.cluster.workloads.watch import Watch
+from ha.history import Operation
+from ha.history.watch import WatchRecord
+from ha.spec import Workload, WorkloadType
+from ha.workload.load import PATIENCE_S, Context, Driver, LoadGenerator
+from ha.world import Address, Host
+
+DRIVERS: Mapping[WorkloadType, Callable[[ClusterContext], Driver]] = {
+    "register": Register,
+    "create": Create,
+    "cached-read": CachedRead,
+    "service": Service,
+    "rollout": Rollout,
+    "replacement": Replacement,
+    "deployment": Deployment,
+    "stateful-set": StatefulSet,
+    "eviction": Eviction,
+    "churn": Churn,
+    "query": Query,
+    "store": Store,
+    "put": put_driver,
+    "lock": lock_driver,
+    "watch": Watch,
+}
+
+
+def driver(
+    server: Address | None, members: Mapping[str, Address], pod_nodes: Sequence[str], context: Context
+) -> Driver:
+    """Return the driver of a workload. See `ClusterContext` for the addresses."""
+    return DRIVERS[context.spec.type](
+        ClusterContext(**vars(context), server=server, members=members, pod_nodes=pod_nodes)
+    )
+
+
+class Load(LoadGenerator):
+    """The clients of a Kubernetes cluster that is known only by its addresses."""
+
+    def __init__(
+        self,
+        workloads: Sequence[Workload],
+        *,
+        host: Host,
+        server: Address | None,
+        members: Mapping[str, Address],
+        pod_nodes: Sequence[str],
+        record: Callable[[Operation], None],
+        record_watch: Callable[[WatchRecord], None],
+        now_s: Callable[[], float],
+        timeout_s: float,
+        patience_s: float = PATIENCE_S,
+    ) -> None:
+        super().__init__(
+            workloads,
+            partial(driver, server, members, pod_nodes),
+            host=host,
+            record=record,
+            record_watch=record_watch,
+            now_s=now_s,
+            timeout_s=timeout_s,
+            patience_s=patience_s,
+        )
