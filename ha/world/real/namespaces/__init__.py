@@ -1,0 +1,8 @@
+"""A network stack for every node, without root: namespaces, a bridge, and a switch that disturbs links.
+
+* `fabric`: the nodes, their addresses and their power
+* `switch`, `links`, `frames`: the process that carries disturbed links, what it does to a frame, and its replies
+* `connections`: finds and breaks the TCP connections of a node
+* `syscalls`, `netlink`: entering the namespaces, and requests to the kernel
+* `refusals`, `probe`: whether this machine allows all that, and how to allow it
+"""

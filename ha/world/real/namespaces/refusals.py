@@ -1,0 +1,66 @@
+"""Why a machine refuses the network of namespaces, and the command that allows it."""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+_APPARMOR = "kernel.apparmor_restrict_unprivileged_userns"
+_DEBIAN = "kernel.unprivileged_userns_clone"
+_LIMITS = tuple(f"user.max_{kind}_namespaces" for kind in ("user", "net", "pid", "mnt", "uts"))
+_CONTAINER_MARKS = (".dockerenv", "run/.containerenv")
+_CONTAINER_OPTIONS = " ".join(f"--security-opt {name}=unconfined" for name in ("seccomp", "apparmor", "systempaths"))
+
+
+class NamespacesRefusedError(Exception):
+    """This machine refused a step. `step` names it with the kernel's reason, and `advice` says how to allow it."""
+
+    def __init__(self, step: str, advice: str) -> None:
+        super().__init__(step, advice)
+        self.step, self.advice = step, advice
+
+    def __str__(self) -> str:
+        return f"this machine refused to {self.step}. To allow it: {self.advice}"
+
+
+@contextmanager
+def step(action: str, *, module: str | None = None) -> Iterator[None]:
+    """Turn an OSError into a `NamespacesRefusedError`. `module` is the kernel module that the action needs."""
+    try:
+        yield
+    except OSError as error:
+        raise NamespacesRefusedError(f"{action} ({error.strerror})", advise(error.errno, module)) from error
+
+
+def advise(code: int | None, module: str | None = None, root: Path = Path("/")) -> str:
+    """Return the remedy for an error number, from the settings of the machine whose files are below `root`."""
+
+    def is_set(name: str, value: str) -> bool:
+        file = root / "proc/sys" / name.replace(".", "/")
+        try:
+            return file.read_text(encoding="ascii").strip() == value
+        except (FileNotFoundError, PermissionError):
+            return False
+
+    if module is not None and code in (errno.EOPNOTSUPP, errno.EAFNOSUPPORT):
+        return f"sudo modprobe {module}"
+    if code == errno.ENOSPC:
+        # Inside a new user namespace the limits of the machine still apply, but cannot be read.
+        limits = [name for name in _LIMITS if is_set(name, "0")] or _LIMITS
+        return "sudo sysctl " + " ".join(f"{name}=16384" for name in limits)
+    if code in (errno.EMFILE, errno.ENFILE):
+        return "ulimit -n 4096"
+    if code in (errno.EPERM, errno.EACCES, errno.EROFS, errno.ENOSYS):
+        remedies = []
+        if any((root / mark).exists() for mark in _CONTAINER_MARKS):
+            remedies.append(f"start the container with {_CONTAINER_OPTIONS}")
+        if is_set(_APPARMOR, "1"):
+            remedies.append(f"sudo sysctl {_APPARMOR}=0")
+        if is_set(_DEBIAN, "0"):
+            remedies.append(f"sudo sysctl {_DEBIAN}=1")
+        return ", and on the host: ".join(remedies) or (
+            f"run outside of any sandbox or chroot; a container needs {_CONTAINER_OPTIONS}"
+        )
+    return "use Linux 5.3 or newer with free memory, user and network namespaces, veth, bridge and packet sockets"
