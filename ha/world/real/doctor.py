@@ -20,6 +20,7 @@ from ha.spec.timings import FAST, UPSTREAM
 from ha.world.real import linux
 from ha.world.real.external_programs import ExternalProgram, ExternalProgramError, find_etcd, find_haproxy
 from ha.world.real.machine_load import MachineLoad, measure_load, measure_syncs_ms
+from ha.world.real.namespaces.probe import probe
 
 Grade: TypeAlias = Literal["ok", "warning", "missing", "error"]
 """error: no cluster can run · missing: something optional is not installed."""
@@ -48,6 +49,7 @@ def examine(directory: Path) -> list[Finding]:
         system,
         check_load(trio.run(measure_load)),
         _check_loopback(),
+        _check_namespaces(),
         _check_memory(),
         _check_descriptors(),
         _check_disk(directory),
@@ -95,6 +97,14 @@ def _check_loopback() -> Finding:
         advice = "every node needs its own address in 127.0.0.0/8"
         return Finding(what=what, grade="error", found=str(error), advice=advice)
     return Finding(what=what, grade="ok", found="127.0.0.0/8 can be bound")
+
+
+def _check_namespaces() -> Finding:
+    what = "network namespaces"
+    if (refusal := probe()) is not None:
+        advice = f"for network: namespaces; {refusal.advice}"
+        return Finding(what=what, grade="warning", found=f"refused to {refusal.step}", advice=advice)
+    return Finding(what=what, grade="ok", found="two nodes exchanged a packet")
 
 
 def _check_memory() -> Finding:

@@ -63,7 +63,9 @@ def _dump() -> list[bytes]:
     """Sockets of both families: Go and Java use IPv6 sockets for IPv4."""
     try:
         with closing(Netlink(_NETLINK_SOCK_DIAG)) as netlink:
-            requests = (_REQUEST.pack(one, socket.IPPROTO_TCP, _STATES, b"") for one in (socket.AF_INET, socket.AF_INET6))
+            requests = (
+                _REQUEST.pack(one, socket.IPPROTO_TCP, _STATES, b"") for one in (socket.AF_INET, socket.AF_INET6)
+            )
             return [reply for request in requests for reply in netlink.request(_SOCK_DIAG_BY_FAMILY, request, DUMP)]
     except OSError as error:
         raise NotAttestedError(f"cannot list connections ({error.strerror}); try: sudo modprobe tcp_diag") from error

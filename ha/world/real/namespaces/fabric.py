@@ -56,7 +56,7 @@ class _Node:
 
 
 class Fabric:
-    """Builds and changes the network. Call `ha.world.real.namespaces.syscalls.enter_namespaces` first.
+    """Builds and changes the network. Call `unshare_namespaces` or `enter_namespaces` first.
 
     A step that the machine refuses raises `NamespacesRefusedError`, an unknown node LookupError, and a dead switch
     `SwitchError`. The network ends with the process.

@@ -15,7 +15,7 @@ _CONTAINER_OPTIONS = " ".join(f"--security-opt {name}=unconfined" for name in ("
 
 
 class NamespacesRefusedError(Exception):
-    """This machine refused a step. `step` names it with the kernel's reason, and `advice` says how to allow it."""
+    """The machine refused a step. `step` names it with the kernel's reason, and `advice` says how to allow it."""
 
     def __init__(self, step: str, advice: str) -> None:
         super().__init__(step, advice)
@@ -31,7 +31,7 @@ def step(action: str, *, module: str | None = None) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise NamespacesRefusedError(f"{action} ({error.strerror})", advise(error.errno, module)) from error
+        raise NamespacesRefusedError(f"{action} ({error.strerror or error})", advise(error.errno, module)) from error
 
 
 def advise(code: int | None, module: str | None = None, root: Path = Path("/")) -> str:

@@ -23,20 +23,28 @@ _CAPABILITY_VERSION = 0x20080522
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def enter_namespaces() -> None:
-    """Continue as process 1 of new user, mount, PID and network namespaces. Raises `NamespacesRefusedError`.
+def unshare_namespaces() -> None:
+    """Enter new user, mount and network namespaces. Raises `NamespacesRefusedError`.
 
-    Call it before any thread starts. It forks and returns only in the child, which has its own ``/proc``, the same user
-    id and all capabilities over the new namespaces. Its forks keep them; programs that an ordinary user executes do
-    not (see `limit_capabilities`). The calling process closes its descriptors above 2, waits, and exits like the child.
-    When either of the two dies, the kernel kills every process inside.
-
-    Process 1 inherits all orphans, and receives only the signals that it handles, and SIGKILL from outside.
+    Call it before any thread starts. This process keeps its user id and its pid, and gets all capabilities over the new
+    namespaces. Its forks keep them; programs that an ordinary user executes do not (see `limit_capabilities`).
+    Its children are in a new PID namespace. When the first of them ends, the kernel kills all others.
     """
     _enter_user_namespace()
     for name, kind in (("mount", MOUNT), ("network", NET), ("PID", PID)):
         with step(f"create a {name} namespace"):
             unshare(kind)
+
+
+def enter_namespaces() -> None:
+    """Call `unshare_namespaces`, and continue as process 1 of the PID namespace, with a ``/proc`` that shows it.
+
+    It forks and returns only in the child. The caller closes its descriptors above 2, waits, and exits like the child.
+    When either of the two dies, the kernel kills every process inside.
+
+    Process 1 inherits all orphans, and receives only the signals that it handles, and SIGKILL from outside.
+    """
+    unshare_namespaces()
     with step("start a process in the PID namespace"):
         parent = linux.pidfd_open(os.getpid())
         child = os.fork()
