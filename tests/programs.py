@@ -10,17 +10,17 @@ from typing import NoReturn
 
 import pytest
 
-from ha.world.real.external_programs import ExternalProgramError, find_etcd, find_haproxy
+from ha.spec.engines import REAL_ENGINES
+from ha.world.real.external_programs import ExternalProgramError, find_program
 
 IN_CI = os.environ.get("CI", "").lower() in {"true", "1"}
-_FINDERS = {"etcd": find_etcd, "haproxy": find_haproxy}
 
 
 def require(program: str | Path) -> Path:
     """Return the path of an executable. A name is looked up as ``ha`` does it, or on the PATH."""
-    if find := _FINDERS.get(str(program)):
+    if program in REAL_ENGINES:
         try:
-            return Path(find().path)
+            return Path(find_program(str(program)).path)
         except ExternalProgramError as error:
             _missing(f"{error}; {error.advice}")
     return Path(shutil.which(program) or _missing(f"{program} is not installed; see CONTRIBUTING.md"))

@@ -15,10 +15,10 @@ from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.view import View
 from ha.experiment import worlds
-from ha.experiment.programs import locate_programs
 from ha.history import Event
 from ha.spec import Topology, benchmarks
 from ha.world import Host, World
+from ha.world.real.external_programs import locate_programs
 
 _READY_S = 120.0
 _POLL_S = 0.1

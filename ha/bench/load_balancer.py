@@ -26,11 +26,11 @@ from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rot
 from ha.cluster.plan import Plan, plan
 from ha.experiment import environment, worlds
 from ha.experiment.failures import unwrapped_errors
-from ha.experiment.programs import locate_programs
 from ha.history.benchmark import FigureTable
 from ha.spec import Topology
 from ha.spec.benchmarks import BalancerCase, BalancerLoad, LoadBalancing
 from ha.world import Address, World
+from ha.world.real.external_programs import locate_programs
 from ha.world.real.resource_usage import cpu_time_s
 
 _RESPONDER = "ha.bench.backend:respond"

@@ -29,12 +29,12 @@ from ha.cli.local_clusters import (
 )
 from ha.cli.repeat import command
 from ha.cluster.cluster_state import ClusterState
-from ha.experiment.programs import locate_programs
 from ha.report.progress import StepProgress
 from ha.report.text import plural
 from ha.spec.catalogue import resolve
 from ha.spec.load import load_topology
 from ha.world.real import daemon
+from ha.world.real.external_programs import locate_programs
 
 _UP_LIMIT_S = 90.0
 _DOWN_GRACE_S = 10.0

@@ -17,13 +17,13 @@ from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
-from ha.experiment.programs import locate_programs
 from ha.report import comparison
 from ha.report.progress import BenchmarkProgress
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.load import load_benchmark, load_topology
 from ha.spec.problems import Problems
+from ha.world.real.external_programs import locate_programs
 
 _BENCHMARK = "stacked-or-external"
 _QUICK_FAILURES = 4

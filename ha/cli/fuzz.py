@@ -25,6 +25,7 @@ from ha.fuzz.tasks import CYCLE, Space
 from ha.fuzz.workers import WorkerLostError, Workers, processes
 from ha.mutants import registry
 from ha.report.fuzz import SearchProgress, family_section, summary
+from ha.spec.engines import engine_of
 from ha.spec.load import load_scenario, load_topology
 
 _BUDGET_S = 60.0
@@ -84,7 +85,7 @@ def _check_mutant(space: Space) -> None:
     if space.mutant is None:
         return
     component = registry()[space.mutant].component
-    if component == "raft" and space.topology.etcd.engine == "pysyncobj-stock":
+    if component == "raft" and not engine_of(space.topology, "etcd").has_own_raft:
         raise CommandError(f"--mutant {space.mutant} needs --engine pysyncobj", errors.BAD_INPUT)
     if space.topology.store_alone and component not in ("raft", "etcd"):
         message = f"--mutant {space.mutant}: {space.topology.name} has no {component}; try stacked-3"

@@ -19,10 +19,10 @@ from ha.cli.local_clusters import KeeperArguments, LocalCluster, local_cluster
 from ha.cluster.cluster import NotReadyError
 from ha.cluster.keep import ServePage, keep
 from ha.experiment import worlds
-from ha.experiment.programs import locate_programs
 from ha.spec import Topology
 from ha.spec.load import load_topology
 from ha.world.real import daemon
+from ha.world.real.external_programs import locate_programs
 from ha.world.real.zygote.process import ZygoteProcess
 
 

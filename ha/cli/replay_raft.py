@@ -15,6 +15,7 @@ from ha.raft import JournalCorruptError
 from ha.raft.records import Kind, read_batches, read_records
 from ha.report.terminal import plain_table
 from ha.spec import Topology
+from ha.spec.engines import engine_of
 from ha.world.sim import SimWorld
 
 _Log = dict[int, tuple[int, bytes]]
@@ -26,7 +27,7 @@ _SIZE_BYTES = 4
 
 def raft_logs(world: SimWorld, topology: Topology) -> RenderableType:
     """Return a table with a column for each member, and a row for each run of similar entries."""
-    read = _read_stock if topology.etcd.engine == "pysyncobj-stock" else _read
+    read = _read if engine_of(topology, "etcd").has_own_raft else _read_stock
     logs: dict[str, _Log] = {}
     notes = []
     for node in topology.names(topology.etcd_role):

@@ -17,7 +17,6 @@ from ha.cli.console import show, show_summary
 from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.notes import digest_note, scaling_note
-from ha.experiment.programs import locate_programs
 from ha.history.result import Verdict
 from ha.report.finding import finding
 from ha.report.terminal import mark, plain_table
@@ -26,6 +25,7 @@ from ha.spec import Scenario
 from ha.spec.load import LoadedScenario, check_overridden, load_scenario
 from ha.spec.override import override
 from ha.spec.rules import advice
+from ha.world.real.external_programs import locate_programs
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -1,6 +1,7 @@
 """Turns a topology into a running cluster in a `ha.world.World`, as kubeadm does on machines.
 
 plan, manifests, ports   nodes, addresses, static pods, configurations: pure
+engines                  the programs that play each part, embedded or real
 cluster                  boots the nodes, waits until they are ready, switches them off
 view                     queries the running components, for example for the current leader
 observer                 watches a cluster from outside and records every change as an event

@@ -13,6 +13,7 @@ import msgspec
 from ha.cluster.ports import ETCD_CLIENT, LOAD_BALANCER_STATS, METRICS
 from ha.kube.component_access import ADMINISTRATORS, API_SERVER
 from ha.spec import Topology
+from ha.spec.engines import engine_of
 from ha.world import Authority, Credentials, Identity, World
 
 _CANDIDATES = ("cloud-controller-manager", "kube-controller-manager", "kube-scheduler")
@@ -63,9 +64,9 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:
                 issue(kubernetes, node, component, Identity(f"system:{component}"), address)
     by_port = {METRICS[component]: admin for component in (*_CANDIDATES, "kube-apiserver", "kubelet")}
     by_port[ETCD_CLIENT] = etcd.issue("admin", Identity("etcd-admin"))
-    if topology.load_balancer.engine == "haproxy" and (node := "load-balancer") in topology.node_roles:
+    if (balancer := engine_of(topology, "load_balancer")).is_real and (node := "load-balancer") in topology.node_roles:
         by_port[LOAD_BALANCER_STATS] = admin
-        issue(kubernetes, node, "haproxy", Identity("haproxy"), world.address(node))
+        issue(kubernetes, node, balancer.name, Identity(balancer.name), world.address(node))
     return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem)
 
 

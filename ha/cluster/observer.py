@@ -14,17 +14,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Literal
 
-import msgspec
 import trio
 
 from ha.balancer import Statistics, Transition
-from ha.balancer.haproxy import STATISTICS, BackendState, parse_statistics
+from ha.balancer.haproxy import BackendState
 from ha.cluster.merged_watch import MergedWatch
 from ha.cluster.plan import Plan
 from ha.cluster.view import (
     LEADER_ELECTIONS,
     MemberStatus,
-    exact_status,
     is_api_server_ready,
     member_digests,
     member_status,
@@ -140,12 +138,11 @@ class Observer:
 
     async def _poll_member(self, node: str, address: Address) -> None:
         client = Client(self._host.net, address)
-        is_real_etcd = self._plan.topology.etcd.engine == "etcd"
         last: tuple[object, ...] | None = None
         while True:
             status = await member_status(client, timeout_s=_TIMEOUT_S)
-            if status is not None and is_real_etcd and last != (True, status.term, self._leader_node(node, status)):
-                status = await exact_status(client, status, timeout_s=_TIMEOUT_S)
+            if status is not None and last != (True, status.term, self._leader_node(node, status)):
+                status = await self._plan.store.exact_status(client, status, timeout_s=_TIMEOUT_S)
             leader = self._leader_node(node, status)
             seen = (status is not None, status and status.term, leader)
             if seen != last:
@@ -207,22 +204,15 @@ class Observer:
 
     async def _poll_balancer(self, address: Address) -> None:
         client = Client(self._host.net, address)
-        is_haproxy = self._plan.topology.load_balancer.engine == "haproxy"
-        tracker = BackendTracker()
+        engine, tracker = self._plan.balancer, BackendTracker()
         polls: Counter[tuple[str, float]] = Counter()  # with open connections, by backend and time of its ejection
         while True:
-            body = await _get(client, STATISTICS if is_haproxy else "/stats")
+            body = await _get(client, engine.statistics_path)
             self._set_blind("load-balancer", blind=not body)
-            if is_haproxy:  # it records no transitions
-                changes = tracker.update(parse_statistics(body.decode()))
-            elif body:
-                statistics = msgspec.json.decode(body, type=Statistics)
-                backends = {name: BackendState(b.state == "up", b.reason) for name, b in statistics.backends.items()}
-                changes = tracker.update(backends, statistics.transitions)
+            backends, statistics = engine.parse(body) if body else ({}, None)
+            if statistics is not None:
                 self._report_stale_connections(statistics, polls)
-            else:
-                changes = iter(())
-            for name, up, reason in changes:
+            for name, up, reason in tracker.update(backends, statistics.transitions if statistics else ()):
                 self._emit(BackendChange(at_s=self._now_s(), backend=name, up=up, reason=reason))
             await self.pause()
 

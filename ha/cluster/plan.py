@@ -10,23 +10,28 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from ha import balancer
-from ha.balancer import haproxy
 from ha.cluster import manifests
 from ha.cluster.certificates import Certificates
+from ha.cluster.engines import BALANCERS, CONTROL_PLANES, STORES
+from ha.cluster.engines.balancer import Balancer
+from ha.cluster.engines.store import Store
 from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS
 from ha.history.result import NodeRecord
 from ha.node import kubelet
 from ha.spec import Role, Topology
+from ha.spec.engines import engine_of, real_engines
+from ha.system.engine import Engine
 from ha.world import Address
 
 KUBELET = "ha.node.kubelet:serve"
-BALANCER = "ha.balancer:serve"
-HAPROXY = "ha.balancer.haproxy:serve"
+_STATIC_POD_ENGINES: list[Engine[Plan]] = [*STORES.values(), *CONTROL_PLANES.values()]
+STATIC_POD_IMAGES = manifests.images(dict(sorted(one for e in _STATIC_POD_ENGINES for one in e.programs.items())))
+"""Image to program, for the cluster's static pods only."""
+PROGRAMS = {KUBELET, manifests.PROXY, *manifests.POD_IMAGES.values(), *STATIC_POD_IMAGES.values()}.union(
+    *(engine.programs.values() for engine in BALANCERS.values())
+)
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _EXCLUDE_FROM_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
-_CHECK_TIMEOUT_MIN_S = 0.5
-"""A shorter timeout would eject healthy backends on a busy machine."""
 
 
 class NodePlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -56,6 +61,17 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """Where real etcd members accept their peers, behind their relays, by node. Empty: there are no relays."""
     balancer_stats: Address | None
     certificates: Certificates
+    addresses: Mapping[str, str] = {}
+    """By node."""
+    cluster_token: str = ""
+
+    @property
+    def store(self) -> Store:
+        return STORES[self.topology.etcd.engine]
+
+    @property
+    def balancer(self) -> Balancer:
+        return BALANCERS[self.topology.load_balancer.engine]
 
     def role(self, role: Role) -> list[str]:
         """The names of the nodes with a role, in order."""
@@ -81,6 +97,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         return replace(
             self,
             nodes={name: replace(node, address=translate(node.address)) for name, node in self.nodes.items()},
+            addresses={name: translate(address) for name, address in self.addresses.items()},
             endpoint=self.endpoint and moved(self.endpoint),
             api_servers={node: moved(address) for node, address in self.api_servers.items()},
             members={node: moved(address) for node, address in self.members.items()},
@@ -113,12 +130,14 @@ def plan(
     control_planes = topology.names("control-plane")
     etcd_hosts = topology.names(topology.etcd_role)
     needs_relays = member_link_faults and topology.network == "loopback"
-    is_relayed = needs_relays and topology.etcd.engine == "etcd" and len(etcd_hosts) > 1
+    is_relayed = needs_relays and engine_of(topology, "etcd").is_real and len(etcd_hosts) > 1
     balanced = "load-balancer" in roles
     front = "load-balancer" if balanced else next(iter(control_planes), None)
     draft = Plan(  # without nodes, because their configurations contain these addresses
         topology=topology,
         nodes={},
+        addresses=addresses,
+        cluster_token=cluster_token,
         certificates=certificates or Certificates(),
         endpoint=None if front is None else Address(addresses[front], API_SERVER),
         api_servers={name: Address(addresses[name], API_SERVER) for name in control_planes},
@@ -128,45 +147,30 @@ def plan(
         balancer_stats=Address(addresses["load-balancer"], LOAD_BALANCER_STATS) if balanced else None,
     )
     nodes = {
-        name: _balancer_node(draft, name, addresses[name])
-        if role == "load-balancer"
-        else _kubelet_node(draft, name, role, addresses, cluster_token)
+        name: _balancer_node(draft, name) if role == "load-balancer" else _kubelet_node(draft, name, role)
         for name, role in roles.items()
     }
     return msgspec.structs.replace(draft, nodes=nodes)
 
 
-def _balancer_node(draft: Plan, name: str, address: str) -> NodePlan:
-    timings = draft.topology.timings
-    config = balancer.Config(
-        port=API_SERVER,
-        stats_port=LOAD_BALANCER_STATS,
-        backends={node: str(backend) for node, backend in draft.api_servers.items()},
-        check_tls=draft.certificates.of(name, "load-balancer"),
-        check_interval_s=timings.load_balancer_check,
-        check_timeout_s=max(timings.load_balancer_check, _CHECK_TIMEOUT_MIN_S),
-        connect_timeout_s=max(timings.load_balancer_check, _CHECK_TIMEOUT_MIN_S),
-    )
-    program, encoded = BALANCER, msgspec.json.encode(config)
-    if draft.topology.load_balancer.engine == "haproxy":
-        binary = draft.topology.load_balancer.binary
-        assert binary is not None, "the executable is located before the cluster is planned"
-        tls = draft.certificates.of(name, "haproxy")
-        program, encoded = HAPROXY, msgspec.json.encode(haproxy.Config(binary=binary, balancer=config, stats_tls=tls))
+def _balancer_node(draft: Plan, name: str) -> NodePlan:
+    (launch,) = draft.balancer.launch(draft, name)
     return NodePlan(
         name=name,
         role="load-balancer",
-        address=address,
-        process="load-balancer",
-        program=program,
-        config=encoded,
-        components=["load-balancer"],
+        address=draft.addresses[name],
+        process=launch.process,
+        program=draft.balancer.programs[launch.program],
+        config=msgspec.json.encode(launch.config),
+        components=[launch.process],
     )
 
 
-def _kubelet_node(draft: Plan, name: str, role: Role, addresses: Mapping[str, str], cluster_token: str) -> NodePlan:
+def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
     timings = draft.topology.timings
-    pods = manifests.static_pods(draft, name, addresses, cluster_token)
+    launches = draft.store.launch(draft, name) if name in draft.members else []
+    if name in draft.api_servers:
+        launches += CONTROL_PLANES["embedded"].launch(draft, name)
     daemons = {} if role == "etcd" else manifests.daemons(draft, name)
     labels, taints = {}, []
     if role == "control-plane":
@@ -175,14 +179,14 @@ def _kubelet_node(draft: Plan, name: str, role: Role, addresses: Mapping[str, st
             labels[_EXCLUDE_FROM_LOAD_BALANCERS] = ""
             taints.append({"key": _CONTROL_PLANE, "effect": "NoSchedule"})
     tls = draft.certificates.of(name, "kubelet")
-    checks_owners = draft.topology.etcd.engine != "etcd" and draft.topology.load_balancer.engine != "haproxy"
+    checks_owners = not real_engines(draft.topology)
     config = kubelet.Config(
         node_name=name,
         api_server=None if role == "etcd" else str(draft.endpoint),
         tls=tls,
-        static_pods=pods,
+        static_pods=[manifests.static_pod(launch) for launch in launches],
         images=manifests.POD_IMAGES,
-        static_pod_images=manifests.STATIC_POD_IMAGES,
+        static_pod_images=STATIC_POD_IMAGES,
         daemons=daemons,
         run_commands=tls is not None or checks_owners,
         labels=labels,
@@ -198,13 +202,9 @@ def _kubelet_node(draft: Plan, name: str, role: Role, addresses: Mapping[str, st
     return NodePlan(
         name=name,
         role=role,
-        address=addresses[name],
+        address=draft.addresses[name],
         process="kubelet",
         program=KUBELET,
         config=msgspec.json.encode(config),
-        components=[
-            *(pod["spec"]["containers"][0]["name"] for pod in pods),
-            *(daemon.process for daemon in daemons.values()),
-            "kubelet",
-        ],
+        components=[*(one.process for one in (*launches, *daemons.values())), "kubelet"],
     )

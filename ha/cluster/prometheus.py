@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from ha.cluster.plan import HAPROXY, Plan
+from ha.cluster.plan import Plan
 from ha.cluster.ports import METRICS
 
 _INTERVAL = "5s"
@@ -39,5 +39,5 @@ def _instances(plan: Plan, component: str, port: int) -> list[dict[str, Any]]:
     return [
         {"targets": [f"{node.address}:{port}"], "labels": {"instance": node.name}}
         for node in plan.nodes.values()
-        if component in node.components and node.program != HAPROXY
+        if component in node.components and (component != "load-balancer" or plan.balancer.exports_metrics)
     ]

@@ -11,7 +11,7 @@ from pathlib import Path
 import ha
 from ha.history.result import Machine
 from ha.spec import Topology
-from ha.world.real.external_programs import find_etcd, find_haproxy
+from ha.world.real.external_programs import program_versions
 
 _LIBRARIES = ("httptools", "msgspec", "numpy", "orjson", "pysyncobj", "trio")
 _LOAD_PER_CORE = 2.0
@@ -47,11 +47,7 @@ def versions(topology: Topology | None = None) -> dict[str, str]:
     from importlib.metadata import version  # noqa: PLC0415  (costs 1 MiB, and is needed only after a run)
 
     found = {"ha-testbed": ha.__version__, **{name: version(name) for name in _LIBRARIES}}
-    if topology is not None and topology.etcd.engine == "etcd":
-        found["etcd"] = find_etcd(topology.etcd.binary).version
-    if topology is not None and topology.load_balancer.engine == "haproxy":
-        found["haproxy"] = find_haproxy(topology.load_balancer.binary).version
-    return found
+    return found if topology is None else found | program_versions(topology)
 
 
 def code_digest() -> str:

@@ -5,14 +5,13 @@ from __future__ import annotations
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
-from ha.cluster.manifests import IMAGES
-from ha.cluster.plan import BALANCER, HAPROXY, KUBELET
+from ha.cluster.plan import PROGRAMS
 from ha.spec.vocabulary import NetworkName
 from ha.world import World
 from ha.world.real.world import open_world
 from ha.world.real.zygote.process import ZygoteProcess
 
-_PROGRAMS = sorted({*IMAGES.values(), KUBELET, BALANCER, HAPROXY, "ha.node.container:serve"})
+_PROGRAMS = sorted({*PROGRAMS, "ha.node.container:serve"})
 
 
 def real(

@@ -9,6 +9,7 @@ from ha.cluster.ports import API_SERVER, ETCD_CLIENT, KUBE_PROXY, LOAD_BALANCER_
 from ha.history.result import NodeRecord
 from ha.spec import Fault, FaultName, Target, Topology
 from ha.spec.durations import format_duration
+from ha.spec.engines import engine_of
 
 _KUBERNETES = "https://kubernetes.io/docs"
 
@@ -231,7 +232,7 @@ def _facts(topology: Topology) -> dict[str, str]:
         "next": " Then take this tour with external etcd: “ha up external-3”." if is_stacked else "",
         "faster": " With “ha up --timings fast” it takes a tenth." if topology.timings_name == "upstream" else "",
         "notice": "They wait for the election timeout first."
-        if topology.etcd.engine == "etcd"
+        if engine_of(topology, "etcd").is_real
         else "They notice the closed connections, so it takes a fraction of a second.",
         "members": str(members),
         "majority": str(members // 2 + 1),

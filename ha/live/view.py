@@ -35,6 +35,7 @@ from ha.report.text import GROUPS, degraded_requests, degraded_share, enumeratio
 from ha.report.timeline import axis, backdrop, draw_group, draw_lane, fault_bands
 from ha.report.topology import Chip, NodeLook, chip_look, draw, in_order
 from ha.spec import Fault, Target, Topology, rules
+from ha.spec.engines import engine_of
 from ha.spec.problems import Problems
 
 VISIBLE_S = 60.0
@@ -60,7 +61,7 @@ def parts(topology: Topology, seen: Observations, *, now_s: float, epoch_s: floa
     return {
         "status": status(seen),
         "clients": clients(seen, span),
-        "cluster": cluster(seen, {"embedded": "embedded", "haproxy": "HAProxy"}[topology.load_balancer.engine]),
+        "cluster": cluster(seen, engine_of(topology, "load_balancer").title),
         "events": events(seen.entries[-_ENTRIES_SHOWN:], span),
         "components": components(seen, span),
     }

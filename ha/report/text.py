@@ -22,6 +22,7 @@ from ha.history.result import (
     Verdict,
     WatchCounts,
 )
+from ha.spec.engines import REAL_ENGINES
 
 VERDICTS: dict[Verdict, tuple[str, str]] = {
     "pass": ("✓", "Passed"),
@@ -58,7 +59,6 @@ NOT_REACHED = "not reached"
 WATCH_COLUMNS = ("watchers", "events", "bookmarks", "resumed", "lost", "compacted")
 
 _MIB = 1 << 20
-_FOREIGN_PROGRAMS = {"etcd": "etcd", "haproxy": "HAProxy"}
 
 
 # -- figures -----------------------------------------------------------------------------------------------
@@ -238,7 +238,7 @@ def world(result: Result) -> str:
     """Where the run took place: real or simulated, and the foreign programs that took part."""
     if result.wall_s is None:
         versions = result.versions
-        programs = [f"{name} {versions[key]}" for key, name in _FOREIGN_PROGRAMS.items() if key in versions]
+        programs = [f"{engine.title} {versions[name]}" for name, engine in REAL_ENGINES.items() if name in versions]
         return " · ".join([f"{result.world} world", *programs])
     return f"simulated world, {seconds(result.duration_s)} of virtual time in {seconds(result.wall_s)}"
 
@@ -246,7 +246,7 @@ def world(result: Result) -> str:
 def load_balancer(result: Result) -> str:
     """The program that balances, without the version suffix of a Linux distribution."""
     version = result.versions.get("haproxy")
-    return "embedded" if version is None else f"{_FOREIGN_PROGRAMS['haproxy']} {version.partition('-')[0]}"
+    return "embedded" if version is None else f"HAProxy {version.partition('-')[0]}"
 
 
 # -- checks ------------------------------------------------------------------------------------------------

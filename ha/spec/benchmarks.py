@@ -14,6 +14,7 @@ from msgspec import Meta, field
 
 from ha.spec import rules
 from ha.spec.durations import format_duration
+from ha.spec.engines import engine_of
 from ha.spec.model import Experiment, Topology, Workload
 from ha.spec.override import override_topology
 from ha.spec.problems import Report, report_duplicates
@@ -96,7 +97,7 @@ def with_real_etcd(shape: Topology) -> Topology:
 
 def _check_engine(shape: Topology, path: str, report: Report) -> None:
     """Report a topology on the real etcd: it would be compared with itself."""
-    if shape.etcd.engine == "etcd":
+    if engine_of(shape, "etcd").is_real:
         message = f"{shape.name!r} runs the real etcd, which is the reference"
         report(path, message, allowed="engine: pysyncobj")
 
@@ -306,7 +307,7 @@ class LoadBalancing(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_
         shape = self.shape
         if not shape.count("load-balancer"):
             report("topology", f"{shape.name!r} has no load balancer", allowed="several control-plane nodes")
-        if shape.load_balancer.engine == "haproxy":
+        if engine_of(shape, "load_balancer").is_real:
             report("topology", f"{shape.name!r} has HAProxy, which is the reference", allowed="engine: embedded")
         report_duplicates([case.title for case in self.cases], "cases", "case", report)
 

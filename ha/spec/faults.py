@@ -8,8 +8,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
+from ha.spec.engines import HOSTS, default_engine, engine_of, real_engines
 from ha.spec.model import Fault, LogLine, Target, Topology
 from ha.spec.problems import Report
+from ha.spec.targets import Targets
 from ha.spec.vocabulary import FaultName, MomentName
 
 
@@ -33,7 +35,7 @@ class FaultKind(NamedTuple):
     instant: bool = False
     """Whether it ends at once, with nothing to undo."""
     ours_only: str = ""
-    """Why the real etcd and HAProxy do not support it. Completes "a fault that …". Empty: they do."""
+    """Why real programs do not support it; for links, on loopback only. Completes "a fault that …". Empty: they do."""
 
 
 _LINK_EVIDENCE = "every process confirms it; the bytes and connections that it held up"
@@ -225,8 +227,8 @@ def check_moment(fault: Fault, components: Collection[str], topology: Topology, 
     if isinstance(fault.when, LogLine) and fault.when.process not in components:
         message = f"{fault.when.process} does not run on {topology.name!r}"
         report(f"{path}.when.process", message, allowed=", ".join(sorted(components)))
-    elif fault.when == "snapshot-sent" and topology.etcd.engine == "pysyncobj-stock":
-        report(f"{path}.when", "pysyncobj-stock does not log its snapshots", allowed="election, or another engine")
+    elif fault.when in (store := engine_of(topology, "etcd")).unlogged_moments:
+        report(f"{path}.when", f"{store.title} does not log this moment", allowed="another moment or another engine")
 
 
 def describe_moment(when: LogLine | MomentName) -> str:
@@ -271,16 +273,15 @@ def check_disks(fault: Fault, roles: Sequence[str], topology: Topology, path: st
         report(f"{path}.target.component", f"{fault.target.component} keeps no data on disk", allowed="etcd")
 
 
-def check_external_programs(fault: Fault, hit: Collection[str], topology: Topology, path: str, report: Report) -> None:
-    """Report a fault that the real etcd or HAProxy does not support. `hit`: all nodes that the fault may hit."""
-    reason = FAULT_KINDS[fault.fault].ours_only
-    if not reason:
+def check_real_engines(fault: Fault, targets: Targets, topology: Topology, path: str, report: Report) -> None:
+    """Report a fault that may hit a real program which does not support it."""
+    kind, hit = FAULT_KINDS[fault.fault], targets.candidates(fault.target.select)
+    if not kind.ours_only or (kind.link and topology.network == "namespaces"):
         return
-    allowed = "a fault of processes or links; other nodes; or engine:"
-    members = [name for name in topology.names(topology.etcd_role) if name in hit]
-    if topology.etcd.engine == "etcd" and members:
-        message = f"the real etcd on {', '.join(members)} does not support {fault.fault}, which {reason}"
-        report(f"{path}.target", message, allowed=f"{allowed} pysyncobj")
-    if topology.load_balancer.engine == "haproxy" and "load-balancer" in hit:
-        message = f"HAProxy does not support {fault.fault}, which {reason}"
-        report(f"{path}.target", message, allowed=f"{allowed} embedded")
+    for engine in real_engines(topology):
+        if hosts := ", ".join(name for name in targets.candidates(HOSTS[engine.field]) if name in hit):
+            message = f"the real {engine.title} on {hosts} does not support {fault.fault}, which {kind.ours_only}"
+            remedy = "network: namespaces" if kind.link else "a fault of processes or links"
+            report(
+                f"{path}.target", message, allowed=f"{remedy}; other nodes; or engine: {default_engine(engine.field)}"
+            )

@@ -12,6 +12,7 @@ from itertools import combinations, pairwise
 
 from ha.spec import faults
 from ha.spec.durations import format_duration
+from ha.spec.engines import HOSTS, REAL_ENGINES, default_engine, engine_of, real_engines
 from ha.spec.expect import Bound
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
@@ -47,22 +48,20 @@ def topology(spec: Topology, report: Report) -> None:
         where = f"nodes[{roles.index('load-balancer')}].count"
         report(where, f"found {spec.count('load-balancer')} load balancers", allowed="at most one")
     _check_timings(spec.timings, report)
-    if spec.etcd.engine == "etcd":
+    _check_engines(spec, report)
+
+
+def _check_engines(spec: Topology, report: Report) -> None:
+    if engine_of(spec, "etcd").is_real:
         _check_real_etcd(spec, report)
-    elif spec.etcd.binary is not None:
-        message = f"the engine {spec.etcd.engine} has no executable"
-        report("etcd.binary", message, allowed="engine: etcd, or no binary")
-    _check_load_balancer(spec, report)
-
-
-def _check_load_balancer(spec: Topology, report: Report) -> None:
-    balancer = spec.load_balancer
-    if balancer.engine == "haproxy" and not spec.count("load-balancer"):
+    if engine_of(spec, "load_balancer").is_real and not spec.count("load-balancer"):
         allowed = "several control-plane nodes, a node of role load-balancer, or engine: embedded"
         report("load_balancer.engine", f"{spec.name!r} has no load balancer", allowed=allowed)
-    if balancer.engine != "haproxy" and balancer.binary is not None:
-        message = f"the engine {balancer.engine} has no executable"
-        report("load_balancer.binary", message, allowed="engine: haproxy, or no binary")
+    for field in HOSTS:
+        if getattr(spec, field).binary is not None and not (engine := engine_of(spec, field)).is_real:
+            real = join_or([name for name, one in REAL_ENGINES.items() if one.field == field])
+            message = f"the engine {engine.name} has no executable"
+            report(f"{field}.binary", message, allowed=f"engine: {real}, or no binary")
 
 
 def _check_real_etcd(spec: Topology, report: Report) -> None:
@@ -117,7 +116,7 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
     if spec.expect.recovery and not spec.faults:
         report("expect.recovery", "there is no fault to recover from", allowed="at least one fault")
     claimed = spec.expect.conviction
-    if claimed is not None and claimed.by == "committed" and claimed.engine == "etcd":
+    if claimed is not None and claimed.by == "committed" and claimed.engine in REAL_ENGINES:
         message = "the checker committed needs digests of the log, which the real etcd does not have"
         report("expect.conviction.by", message, allowed="another checker or another engine")
     if spec.liveness is not None:
@@ -238,7 +237,7 @@ def _check_fault(topology: Topology, fault: Fault, path: str, report: Report) ->
     faults.check_node_count(fault, targets.taken(fault.target), topology, path, report)
     if targets.count(fault.target.select):
         faults.check_disks(fault, [targets.nodes[name].role for name in hit], topology, path, report)
-    faults.check_external_programs(fault, hit, topology, path, report)
+    faults.check_real_engines(fault, targets, topology, path, report)
     hits_all = hit and (len(hit) == 1 or is_fixed(fault.target))
     if hits_all and others:
         faults.check_other_end(fault, hit, others, path, report)
@@ -359,13 +358,10 @@ def scenario(spec: Scenario | ScenarioFile, report: Report) -> None:
 
 def simulated(topology: Topology, report: Report, path: str | None = None) -> None:
     """Report programs that cannot run in virtual time. `path`: the field that chooses the topology, if any."""
-    message = "cannot run in the simulated world"
-    if topology.etcd.engine == "etcd":
-        allowed = "world: real, or engine: pysyncobj"
-        report(path or "etcd.engine", f"the real etcd of {topology.name!r} {message}", allowed=allowed)
-    if topology.load_balancer.engine == "haproxy":
-        allowed = "world: real, or engine: embedded"
-        report(path or "load_balancer.engine", f"the HAProxy of {topology.name!r} {message}", allowed=allowed)
+    for engine in real_engines(topology):
+        message = f"the real {engine.title} of {topology.name!r} cannot run in the simulated world"
+        allowed = f"world: real, or engine: {default_engine(engine.field)}"
+        report(path or f"{engine.field}.engine", message, allowed=allowed)
 
 
 # ---- valid, but unwise

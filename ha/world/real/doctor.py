@@ -9,16 +9,17 @@ import socket
 import statistics
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Literal, TypeAlias
 
 import msgspec
 import trio
 
+from ha.spec.engines import REAL_ENGINES
 from ha.spec.timings import FAST, UPSTREAM
 from ha.world.real import linux
-from ha.world.real.external_programs import ExternalProgram, ExternalProgramError, find_etcd, find_haproxy
+from ha.world.real.external_programs import ExternalProgramError, find_program
 from ha.world.real.machine_load import MachineLoad, measure_load, measure_syncs_ms
 from ha.world.real.namespaces.probe import probe
 
@@ -54,8 +55,7 @@ def examine(directory: Path) -> list[Finding]:
         _check_descriptors(),
         _check_disk(directory),
         _check_kubectl(),
-        check_program("etcd", find_etcd),
-        check_program("haproxy", find_haproxy),
+        *map(check_program, REAL_ENGINES),
     ]
 
 
@@ -152,9 +152,9 @@ def _check_kubectl() -> Finding:
     return Finding(what="kubectl", grade="ok", found=lines[0] if lines else "installed")
 
 
-def check_program(engine: str, find: Callable[[], ExternalProgram]) -> Finding:
+def check_program(engine: str) -> Finding:
     try:
-        program = find()
+        program = find_program(engine)
     except ExternalProgramError as error:
         advice = f"for engine: {engine}; {error.advice}"
         return Finding(what=engine, grade="missing", found=f"{error} (optional)", advice=advice)

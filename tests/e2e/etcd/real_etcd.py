@@ -19,7 +19,7 @@ from ha.etcd import member
 from ha.etcd.real_etcd import Config, arguments
 from ha.world import Address
 from ha.world.real.disk import RealDisk
-from ha.world.real.external_programs import find_etcd
+from ha.world.real.external_programs import find_program
 from ha.world.real.host import Log, NoProcesses, RealHost
 from ha.world.real.network import LoopbackNetwork, Subnet
 from tests.programs import require
@@ -61,7 +61,7 @@ def etcd_binary() -> str:
 
 @functools.cache
 def etcd_version() -> tuple[int, ...]:
-    return tuple(map(int, re.findall(r"\d+", find_etcd(etcd_binary()).version)[:3]))
+    return tuple(map(int, re.findall(r"\d+", find_program("etcd", etcd_binary()).version)[:3]))
 
 
 def free_ports(count: int) -> list[int]:

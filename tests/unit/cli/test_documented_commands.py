@@ -10,8 +10,8 @@ import pytest
 
 from ha.cli.parser import parser
 from ha.cli.run import _with_options
-from ha.experiment import programs
 from ha.spec.load import load_scenario
+from ha.world.real import external_programs
 from ha.world.real.external_programs import ExternalProgram
 
 ROOT = Path(__file__).parents[3]
@@ -25,8 +25,8 @@ _FILE = re.compile(r'```yaml title="([^"]+)"\n(.*?)```', re.DOTALL)
 )
 def test_arguments_are_valid(page: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    for finder in ("find_etcd", "find_haproxy"):  # the arguments are valid whether or not this machine has them
-        monkeypatch.setattr(programs, finder, lambda _: ExternalProgram("/opt/program", "3.5.0"))
+    # The arguments are valid whether or not this machine has the real programs.
+    monkeypatch.setattr(external_programs, "find_program", lambda *_: ExternalProgram("/opt/program", "3.5.0"))
     for name, text in _FILE.findall(page.read_text()):
         Path(name).write_text(text)
     for command in _COMMAND.findall(page.read_text()):

@@ -13,7 +13,8 @@ from ha.cli.errors import CommandError
 from ha.cli.main import main
 from ha.cli.parser import parser
 from ha.cli.run_directory import copy_inputs, warn_if_large
-from ha.experiment import programs, worlds
+from ha.experiment import worlds
+from ha.world.real import external_programs
 from ha.world.real.external_programs import ExternalProgramError
 from ha.world.real.zygote.client import WorldLostError
 
@@ -130,10 +131,10 @@ def test_command_error_decides_the_exit_code(monkeypatch: pytest.MonkeyPatch) ->
 def test_missing_etcd_is_reported_before_anything_starts(
     command: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    def missing(_asked: str | None) -> None:
+    def missing(_name: str, _binary: str | None) -> None:
         raise ExternalProgramError("this machine has no etcd", "an etcd")
 
-    monkeypatch.setattr(programs, "find_etcd", missing)
+    monkeypatch.setattr(external_programs, "find_program", missing)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
     assert main([command, "stacked-3", "--engine", "etcd"]) == errors.BAD_INPUT
@@ -146,10 +147,10 @@ def test_missing_etcd_is_reported_before_anything_starts(
 def test_missing_haproxy_is_reported_before_anything_starts(
     command: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    def missing(_asked: str | None) -> None:
+    def missing(_name: str, _binary: str | None) -> None:
         raise ExternalProgramError("this machine has no HAProxy", "the package haproxy")
 
-    monkeypatch.setattr(programs, "find_haproxy", missing)
+    monkeypatch.setattr(external_programs, "find_program", missing)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
     assert main([command, "stacked-3", "--load-balancer", "haproxy"]) == errors.BAD_INPUT
@@ -161,7 +162,7 @@ def test_missing_haproxy_is_reported_before_anything_starts(
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        (["stacked-3", "--world", "sim"], "load_balancer.engine: the HAProxy of 'stacked-3' cannot run"),
+        (["stacked-3", "--world", "sim"], "load_balancer.engine: the real HAProxy of 'stacked-3' cannot run"),
         (["single-node"], "load_balancer.engine: 'single-node' has no load balancer"),
     ],
 )

@@ -11,7 +11,6 @@ import yaml
 
 from ha import balancer
 from ha.cluster.kubeconfig import kubeconfig
-from ha.cluster.manifests import IMAGES
 from ha.cluster.plan import Plan, plan
 from ha.cluster.prometheus import prometheus_config
 from ha.node import kubelet
@@ -33,7 +32,7 @@ def kubelet_of(plan_: Plan, node: str) -> kubelet.Config:
 def static_pod(plan_: Plan, node: str, name: str) -> dict[str, Any]:
     (pod,) = [p for p in kubelet_of(plan_, node).static_pods if p["metadata"]["name"] == name]
     (container,) = pod["spec"]["containers"]
-    assert container["image"] in IMAGES
+    assert container["image"] in kubelet_of(plan_, node).static_pod_images
     (variable,) = container["env"]
     config: dict[str, Any] = json.loads(variable["value"])
     return config

@@ -10,12 +10,15 @@ import pytest
 import trio
 
 import ha
-from ha.cluster.manifests import IMAGES, POD_IMAGES, STATIC_POD_IMAGES
+from ha.cluster import manifests
+from ha.cluster.manifests import POD_IMAGES
+from ha.cluster.plan import STATIC_POD_IMAGES
 from ha.kube.kinds import POD, Object
 from ha.node.kubelet.config import Daemon
 from tests.unit.node.kubelet.cluster import Cluster, manifest, pod
 
 PROXY = f"ha/kube-proxy:{ha.__version__}"
+IMAGES = {**POD_IMAGES, **STATIC_POD_IMAGES, PROXY: manifests.PROXY}
 ETCD_BINARY = f"ha/etcd-binary:{ha.__version__}"
 SERVE_HOSTNAME = f"ha/serve-hostname:{ha.__version__}"
 

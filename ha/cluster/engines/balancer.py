@@ -1,0 +1,64 @@
+"""The engines of the load balancer: ours, and HAProxy."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from ha import balancer
+from ha.balancer import Statistics, haproxy
+from ha.balancer.haproxy import BackendState
+from ha.cluster.ports import API_SERVER, LOAD_BALANCER_STATS
+from ha.system.engine import Engine, Launch
+
+if TYPE_CHECKING:
+    from ha.cluster.plan import Plan
+
+_CHECK_TIMEOUT_MIN_S = 0.5
+"""A shorter timeout would eject healthy backends on a busy machine."""
+
+
+class Balancer(Engine["Plan"]):
+    programs: Mapping[str, str] = {"balancer": "ha.balancer:serve"}
+    statistics_path = "/stats"
+    exports_metrics = True
+    reports_connections = True
+    """Whether its statistics show the connections that remain to a backend that is down."""
+
+    def launch(self, plan: Plan, node: str) -> list[Launch]:
+        return [Launch("load-balancer", "balancer", _config(plan, node))]
+
+    def parse(self, body: bytes) -> tuple[Mapping[str, BackendState], Statistics | None]:
+        """Return the backends in a response from `statistics_path`, and the details if the engine has them."""
+        statistics = msgspec.json.decode(body, type=Statistics)
+        return {name: BackendState(b.state == "up", b.reason) for name, b in statistics.backends.items()}, statistics
+
+
+class Haproxy(Balancer):
+    programs: Mapping[str, str] = {"haproxy": "ha.balancer.haproxy:serve"}
+    statistics_path = haproxy.STATISTICS
+    exports_metrics = reports_connections = False
+
+    def launch(self, plan: Plan, node: str) -> list[Launch]:
+        binary, tls = plan.topology.load_balancer.binary, plan.certificates.of(node, "haproxy")
+        assert binary is not None, "the executable is located before the cluster is planned"
+        config = haproxy.Config(binary=binary, balancer=_config(plan, node), stats_tls=tls)
+        return [Launch("load-balancer", "haproxy", config)]
+
+    def parse(self, body: bytes) -> tuple[Mapping[str, BackendState], Statistics | None]:
+        return haproxy.parse_statistics(body.decode()), None
+
+
+def _config(plan: Plan, node: str) -> balancer.Config:
+    interval_s = plan.topology.timings.load_balancer_check
+    return balancer.Config(
+        port=API_SERVER,
+        stats_port=LOAD_BALANCER_STATS,
+        backends={name: str(backend) for name, backend in plan.api_servers.items()},
+        check_tls=plan.certificates.of(node, "load-balancer"),
+        check_interval_s=interval_s,
+        check_timeout_s=max(interval_s, _CHECK_TIMEOUT_MIN_S),
+        connect_timeout_s=max(interval_s, _CHECK_TIMEOUT_MIN_S),
+    )

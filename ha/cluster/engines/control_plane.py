@@ -1,0 +1,90 @@
+"""The engine of the embedded control plane."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from ha.cluster.manifests import PROXY_DAEMON_SET
+from ha.cluster.ports import API_SERVER
+from ha.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
+from ha.system.engine import Engine, Launch
+
+if TYPE_CHECKING:
+    from ha.cluster.plan import Plan
+
+
+class ControlPlane(Engine["Plan"]):
+    programs: Mapping[str, str] = {
+        "cloud-controller-manager": "ha.controlplane.cloud_controller_manager:serve",
+        "kube-apiserver": "ha.controlplane.apiserver:serve",
+        "kube-controller-manager": "ha.controlplane.controller_manager:serve",
+        "kube-scheduler": "ha.controlplane.scheduler:serve",
+    }
+
+    def launch(self, plan: Plan, node: str) -> list[Launch]:
+        configs = {
+            "kube-apiserver": _api_server(plan, node),
+            "kube-controller-manager": _controller_manager(plan, node),
+            "kube-scheduler": scheduler.Config(**_candidate(plan, node, "kube-scheduler")),
+            "cloud-controller-manager": _cloud_controller_manager(plan, node),
+        }
+        return [Launch(name, name, config) for name, config in configs.items()]
+
+
+def _api_server(plan: Plan, node: str) -> apiserver.Config:
+    endpoints = list(plan.members.values())
+    if plan.topology.etcd.topology == "stacked":
+        endpoints = [plan.members[node]]
+    else:  # each API server prefers another member, to spread the load
+        first = list(plan.api_servers).index(node) % len(endpoints)
+        endpoints = endpoints[first:] + endpoints[:first]
+    tls = plan.certificates.of(node, "kube-apiserver")
+    return apiserver.Config(
+        name=node,
+        etcd=[str(address) for address in endpoints],
+        port=API_SERVER,
+        secure=tls is not None,
+        tls=tls,
+        etcd_tls=plan.certificates.of(node, "kube-apiserver-etcd-client"),
+        endpoint=str(plan.endpoint),
+        daemon_sets=[PROXY_DAEMON_SET],
+        store_request_timeout_s=plan.topology.timings.store_request_timeout,
+        pod_eviction_toleration_s=plan.topology.timings.pod_eviction_toleration,
+    )
+
+
+def _candidate(plan: Plan, node: str, component: str) -> dict[str, Any]:
+    """The settings that all components with leader election have."""
+    timings = plan.topology.timings
+    return {
+        "name": node,
+        "api_server": str(plan.api_servers[node]),
+        "tls": plan.certificates.of(node, component),
+        "lease_duration_s": timings.lease_duration,
+        "lease_renew_deadline_s": timings.lease_renew_deadline,
+        "lease_retry_period_s": timings.lease_retry_period,
+        "client_timeout_s": timings.client_timeout,
+    }
+
+
+def _controller_manager(plan: Plan, node: str) -> controller_manager.Config:
+    timings = plan.topology.timings
+    return controller_manager.Config(
+        **_candidate(plan, node, "kube-controller-manager"),
+        root_ca=plan.certificates.root_ca,
+        node_monitor_period_s=timings.node_monitor_period,
+        node_monitor_grace_s=timings.node_monitor_grace,
+        node_eviction_rate_per_s=1 / timings.node_eviction_period,
+        job_backoff_s=timings.container_backoff,
+        pod_eviction_toleration_s=timings.pod_eviction_toleration,
+    )
+
+
+def _cloud_controller_manager(plan: Plan, node: str) -> cloud_controller_manager.Config:
+    machines = {  # all in one zone, because they fail together
+        name: cloud_controller_manager.Machine(address=address, zone="local-a")
+        for name, address in plan.addresses.items()
+    }
+    cloud = cloud_controller_manager.Cloud(cluster=plan.topology.name, region="local", machines=machines)
+    return cloud_controller_manager.Config(**_candidate(plan, node, "cloud-controller-manager"), cloud=cloud)

@@ -1,0 +1,73 @@
+"""The engines of the store: our members, and the real etcd."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from ha.cluster.ports import ETCD_PEER
+from ha.cluster.view import MemberStatus, exact_status
+from ha.etcd import member, peer_relay, real_etcd
+from ha.http import Client
+from ha.system.engine import Engine, Launch
+
+if TYPE_CHECKING:
+    from ha.cluster.plan import Plan
+
+
+class Store(Engine["Plan"]):
+    programs: Mapping[str, str] = {"etcd": "ha.etcd.member:serve"}
+    hashes_old_revisions = True
+    """Whether a hash of the keys is that of the requested revision, and not always that of the current one."""
+
+    def launch(self, plan: Plan, node: str) -> list[Launch]:
+        etcd = plan.topology.etcd
+        config = member.Config(
+            **_common(plan, node),
+            client_urls={name: str(address) for name, address in plan.members.items()},
+            engine=etcd.engine,
+            reads=etcd.reads,
+            snapshot_every=etcd.snapshot_count,
+        )
+        return [Launch("etcd", "etcd", config)]
+
+    async def exact_status(self, client: Client, status: MemberStatus, *, timeout_s: float) -> MemberStatus | None:  # noqa: ARG002
+        """Return the status of a member with a leader and a term that belong together. None: it did not respond."""
+        return status
+
+
+class RealEtcd(Store):
+    programs: Mapping[str, str] = {"etcd-binary": "ha.etcd.real_etcd:serve", "etcd-relay": "ha.etcd.peer_relay:serve"}
+    hashes_old_revisions = False
+
+    def launch(self, plan: Plan, node: str) -> list[Launch]:
+        etcd, behind_relay = plan.topology.etcd, plan.relayed_members.get(node)
+        assert etcd.binary is not None, "the executable is located before the cluster is planned"
+        config = real_etcd.Config(
+            **_common(plan, node),
+            binary=etcd.binary,
+            client_url=str(plan.members[node]),
+            listen_peer=None if behind_relay is None else str(behind_relay),
+            snapshot_count=etcd.snapshot_count,
+            disk_faults=plan.disk_faults,
+        )
+        found = [Launch("etcd", "etcd-binary", config)]
+        if behind_relay is not None:
+            found.append(
+                Launch("etcd-relay", "etcd-relay", peer_relay.Config(port=ETCD_PEER, member=str(behind_relay)))
+            )
+        return found
+
+    async def exact_status(self, client: Client, status: MemberStatus, *, timeout_s: float) -> MemberStatus | None:
+        return await exact_status(client, status, timeout_s=timeout_s)
+
+
+def _common(plan: Plan, node: str) -> dict[str, Any]:
+    return {
+        "name": node,
+        "members": {name: str(address._replace(port=ETCD_PEER)) for name, address in plan.members.items()},
+        "cluster_token": plan.cluster_token,
+        "tls": plan.certificates.of(node, "etcd"),
+        "heartbeat_s": plan.topology.timings.etcd_heartbeat,
+        "election_s": plan.topology.timings.etcd_election,
+    }

@@ -1,0 +1,1 @@
+"""The boundary between the testbed and a system under test."""
