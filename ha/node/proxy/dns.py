@@ -10,6 +10,8 @@
 Upstream runs CoreDNS as a Deployment. kube-proxy already watches the same objects, so this server needs no process and
 no requests. It builds its records at the first query after a change. It refuses names outside the cluster, so that the
 client asks its next server.
+
+dnspython encodes and decodes the messages. The first query imports it: it takes 3 MB, and most nodes get no query.
 """
 
 from __future__ import annotations
@@ -34,14 +36,8 @@ from ha.world import Host, Stream
 PORT = 53
 A, CNAME, PTR, SRV, ANY = 1, 5, 12, 33, 255
 NO_ERROR, FORMAT_ERROR, SERVER_FAILURE, NO_SUCH_NAME, REFUSED = 0, 1, 2, 3, 5
-_RESPONSE, _OPCODE, _AUTHORITATIVE, _TRUNCATED = 0x8000, 0x7800, 0x400, 0x200
-_RECURSION_DESIRED, _RECURSION_AVAILABLE = 0x100, 0x80
-_HEADER = struct.Struct(">6H")
-"""Id, flags, and the numbers of questions, answers, authorities and additional records."""
-_QUESTION_NAME = b"\xc0\x0c"
-"""A pointer to the name in the question."""
-_INTERNET, _TTL_S, _IDLE_S = 1, 5, 10.0
-_UDP_BYTES_MAX, _TCP_BYTES_MAX, _LABEL_BYTES_MAX, _ALIASES_MAX = 512, 65535, 63, 8
+_TTL_S, _IDLE_S = 5, 10.0
+_UDP_BYTES_MAX, _TCP_BYTES_MAX, _ALIASES_MAX = 512, 65535, 8
 _OWN_NAME = re.compile(r"(.*\.)?(cluster\.local|127\.in-addr\.arpa)|[^.]+")
 _POD_NAME = re.compile(r"([-0-9]+)\.[^.]+\.pod\.cluster\.local")
 
@@ -50,6 +46,9 @@ class Record(NamedTuple):
     name: str
     type: int
     data: bytes
+    """As on the wire. dnspython would compress the target of an SRV record, which RFC 2782 forbids."""
+    alias: str = ""
+    """The target of a CNAME record."""
 
 
 Zone: TypeAlias = dict[str, list[Record]]
@@ -115,7 +114,8 @@ def _records(service: Object, slices: Sequence[Object]) -> Iterator[Record]:
     (namespace, short_name), spec = object_key(service), service["spec"]
     name = f"{short_name}.{namespace}.svc.cluster.local"
     if spec.get("type") == "ExternalName":
-        yield Record(name, CNAME, encode_name(spec.get("externalName", "")))
+        alias = spec.get("externalName", "")
+        yield Record(name, CNAME, encode_name(alias), alias.removesuffix(".").lower())
     elif spec.get("clusterIP") != "None":
         yield from _target_records(name, name, spec.get("clusterIP", ""), spec.get("ports") or ())
     else:
@@ -148,7 +148,7 @@ def look_up(zone: Zone, name: str, type_: int) -> tuple[int, list[Record]]:
         if not records or records[0].type != CNAME or type_ in (CNAME, ANY):
             return NO_ERROR, aliases + [record for record in records if type_ in (record.type, ANY)]
         aliases += records
-        name, _end = _decode_name(records[0].data, 0)
+        name = records[0].alias
     return SERVER_FAILURE, []
 
 
@@ -165,44 +165,40 @@ def _pod_records(name: str) -> list[Record] | None:
 
 def respond(zone: Zone | None, query: bytes, bytes_max: int) -> bytes:
     """Return the response to a query, or no bytes for other messages. `zone`: None while the Services are unknown."""
-    if len(query) < _HEADER.size:
-        return b""
-    id_, flags, *_counts = _HEADER.unpack_from(query)
-    if flags & (_RESPONSE | _OPCODE):
-        return b""
-    flags = flags & _RECURSION_DESIRED | _RESPONSE | _AUTHORITATIVE | _RECURSION_AVAILABLE
+    from dns import exception, flags, message, name, rdata, rdataclass, rdatatype, renderer, rrset  # noqa: PLC0415
+
     try:
-        name, end = _decode_name(query[:_UDP_BYTES_MAX], _HEADER.size)
-        type_, _class = struct.unpack_from(">2H", query, end)
-        code, records = (SERVER_FAILURE, []) if zone is None else look_up(zone, name, type_)
-    except (IndexError, ValueError, struct.error):
-        return _HEADER.pack(id_, flags | FORMAT_ERROR, 0, 0, 0, 0)
-    body, count = bytearray(query[_HEADER.size : end + 4]), 0
-    for record in records:
-        answer = _QUESTION_NAME if record.name == name else encode_name(record.name)
-        answer += struct.pack(">2HIH", record.type, _INTERNET, _TTL_S, len(record.data)) + record.data
-        if _HEADER.size + len(body) + len(answer) > bytes_max:
-            flags |= _TRUNCATED
-            break
-        body += answer
-        count += 1
-    return _HEADER.pack(id_, flags | code, 1, count, 0, 0) + body
+        request = message.from_wire(query[:_UDP_BYTES_MAX], question_only=True, continue_on_error=True)
+    except exception.DNSException:
+        return b""
+    if request.flags & flags.QR or request.opcode():
+        return b""
+    response = renderer.Renderer(request.id, request.flags & flags.RD | flags.QR | flags.AA | flags.RA, bytes_max)
+    code = FORMAT_ERROR
+    if len(request.question) == 1 and not request.errors:
+        question = request.question[0]
+        owner, text = question.name, question.name.to_text(omit_final_dot=True).lower()
+        code, records = (SERVER_FAILURE, []) if zone is None else look_up(zone, text, question.rdtype)
+        response.add_question(owner, question.rdtype, question.rdclass)
+        try:
+            for record in records:
+                data = rdata.GenericRdata(rdataclass.IN, rdatatype.RdataType(record.type), record.data)
+                response.add_rrset(renderer.ANSWER, rrset.from_rdata(owner, _TTL_S, data))
+                if record.type == CNAME:
+                    owner, _size = name.from_wire(record.data, 0)
+        except exception.TooBig:
+            response.flags |= flags.TC
+    response.flags |= code
+    response.write_header()
+    return bytes(response.get_wire())
 
 
 def encode_name(name: str) -> bytes:
     """Encode a name as DNS labels. Raises ValueError."""
-    labels = name.removesuffix(".").encode("ascii").split(b".")
-    if not all(0 < len(label) <= _LABEL_BYTES_MAX for label in labels):
-        raise ValueError(f"not a DNS name: {name!r}")
-    return b"".join(bytes([len(label)]) + label for label in labels) + b"\0"
+    from dns.exception import DNSException  # noqa: PLC0415  (see above)
+    from dns.name import Name  # noqa: PLC0415
 
-
-def _decode_name(data: bytes, position: int) -> tuple[str, int]:
-    """Return a name in lower case, and the position after it. Raises IndexError, ValueError."""
-    labels = []
-    while size := data[position]:
-        if size > _LABEL_BYTES_MAX:
-            raise ValueError("compressed names are not supported")
-        labels.append(data[position + 1 : position + 1 + size])
-        position += 1 + size
-    return b".".join(labels).decode("ascii").lower(), position + 1
+    try:
+        return Name([*name.removesuffix(".").encode("ascii").split(b"."), b""]).to_digestable()
+    except DNSException as error:
+        raise ValueError(f"not a DNS name: {name!r}") from error

@@ -7,6 +7,7 @@ from random import Random
 
 import pytest
 import trio
+from dns import message
 
 from ha.node.proxy import dns
 from ha.node.proxy.dns import CNAME, NO_ERROR, NO_SUCH_NAME, PTR, REFUSED, SERVER_FAILURE, SRV, A, encode_name
@@ -63,6 +64,16 @@ def test_records(name: str, type_: int, code: int, answers: list[bytes]) -> None
     assert (found, [record.data for record in records]) == (code, answers)
 
 
+def test_a_response_names_the_owner_of_each_record() -> None:
+    request = message.make_query("INNER.default.svc.cluster.local", "A", use_edns=0)
+    response = message.from_wire(dns.respond(ZONE, request.to_wire(), 512))
+    assert request.is_response(response)
+    assert list(map(str, response.answer)) == [
+        f"INNER.default.svc.cluster.local. 5 IN CNAME {WEB}.",
+        f"{WEB}. 5 IN A 127.0.0.9",
+    ]
+
+
 def test_a_large_response_is_truncated() -> None:
     whole = dns.respond(ZONE, query(DB.upper()), 512)
     part = dns.respond(ZONE, query(DB), len(whole) - 1)
@@ -70,6 +81,7 @@ def test_a_large_response_is_truncated() -> None:
 
 
 def test_damaged_queries_raise_nothing() -> None:
+    assert dns.respond(ZONE, query(DB)[:-1], 512)[3] & 0xF == dns.FORMAT_ERROR
     random = Random(1)
     for _ in range(1000):
         damaged = bytearray(query(WEB))
