@@ -8,7 +8,7 @@ ten times the CPU time per request. gRPC's own library for Python runs its own t
     connection    one HTTP/2 connection, sans-IO: streams, flow control, limits
     status        how a call ends
     server        calls on a connection
-    client        one call on a new connection
+    client        one call on a new connection, with ``h2``
 """
 
 from __future__ import annotations

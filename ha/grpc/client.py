@@ -1,20 +1,17 @@
 """The client's side of one gRPC call. The kubelet uses it for probes.
 
-The connection serves only this call, and each message fits in one frame. So there is no flow control.
+The connection serves only this call, and each message fits in one frame. So there is no flow control, and a
+response has at most 64 KiB. The first call imports h2, because most kubelets never make one.
 """
 
 from __future__ import annotations
 
 from urllib.parse import unquote
 
-from ha.grpc import frames
-from ha.grpc.hpack import HeaderDecoder, HpackError, encode_headers
 from ha.grpc.status import INTERNAL, OK, UNKNOWN, StatusError
 from ha.world import Stream
 
-_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _RECEIVE_BYTES = 64 << 10
-_HEADERS_BYTES_MAX = 64 << 10
 _PREFIX_BYTES = 5
 
 
@@ -23,6 +20,8 @@ async def request(stream: Stream, path: str, message: bytes, *, authority: str) 
 
     Raises StatusError if the call fails, and what the stream raises.
     """
+    from h2 import config, connection, events, exceptions  # noqa: PLC0415  (see above)
+
     headers = [
         (":method", "POST"),
         (":scheme", "http"),
@@ -31,78 +30,33 @@ async def request(stream: Stream, path: str, message: bytes, *, authority: str) 
         ("content-type", "application/grpc"),
         ("te", "trailers"),
     ]
-    block, data = encode_headers(headers), b"\0" + len(message).to_bytes(4) + message
-    await stream.send_all(
-        _PREFACE
-        + _frame(frames.SETTINGS, 0, 0, b"")
-        + _frame(frames.HEADERS, frames.END_HEADERS, 1, block)
-        + _frame(frames.DATA, frames.END_STREAM, 1, data)
-    )
-    return await _Response(stream).receive()
-
-
-class _Response:
-    def __init__(self, stream: Stream) -> None:
-        self._stream = stream
-        self._received = bytearray()
-        self._decoder = HeaderDecoder(list_bytes=_HEADERS_BYTES_MAX)
-        self._headers: dict[str, str] = {}
-        self._block = b""
-
-    async def receive(self) -> bytes:
-        """Return the message of the response. Raises StatusError."""
-        body, is_last, is_complete = b"", False, False
-        while not is_complete:
-            kind, flags, payload = await self._next_frame()
-            if kind in (frames.SETTINGS, frames.PING) and not flags & frames.ACK:
-                await self._stream.send_all(_frame(kind, frames.ACK, 0, payload if kind == frames.PING else b""))
-            elif kind == frames.DATA:
-                body += _without_padding(flags, payload)
-            elif kind in (frames.HEADERS, frames.CONTINUATION):
-                self._add_headers(kind, flags, payload)
-            elif kind in (frames.RST_STREAM, frames.GOAWAY):
-                raise StatusError(INTERNAL, "the server ended the call without a status")
-            is_last |= kind in (frames.DATA, frames.HEADERS) and bool(flags & frames.END_STREAM)
-            is_complete = is_last and (kind == frames.DATA or bool(flags & frames.END_HEADERS))
-        code = self._headers.get("grpc-status", "")
-        if code != str(OK):
-            message = unquote(self._headers.get("grpc-message", "")) or f"HTTP status {self._headers.get(':status')}"
-            raise StatusError(int(code) if code.isdecimal() else UNKNOWN, message)
-        return body[_PREFIX_BYTES:]
-
-    async def _next_frame(self) -> tuple[int, int, bytes]:
-        """Return the type, the flags and the payload of a frame."""
-        header = await self._take(frames.HEADER.size)
-        length_and_kind, flags, _ = frames.HEADER.unpack(header)
-        length, kind = divmod(length_and_kind, 256)
-        return kind, flags, await self._take(length)
-
-    async def _take(self, length: int) -> bytes:
-        while len(self._received) < length:
-            data = await self._stream.receive_some(_RECEIVE_BYTES)
-            if not data:
+    client = connection.H2Connection(config.H2Configuration(header_encoding="latin-1"))
+    received, body = dict[str, str](), b""
+    try:
+        client.initiate_connection()
+        client.send_headers(1, headers)
+        client.send_data(1, b"\0" + len(message).to_bytes(4) + message, end_stream=True)
+        while True:
+            if output := client.data_to_send():
+                await stream.send_all(output)
+            if not (data := await stream.receive_some(_RECEIVE_BYTES)):
                 raise StatusError(INTERNAL, "the server closed the connection")
-            self._received += data
-        taken = bytes(self._received[:length])
-        del self._received[:length]
-        return taken
-
-    def _add_headers(self, kind: int, flags: int, payload: bytes) -> None:
-        if kind == frames.HEADERS:
-            payload = _without_padding(flags, payload)
-            self._block = payload[5:] if flags & frames.HAS_PRIORITY else payload
-        else:
-            self._block += payload
-        if flags & frames.END_HEADERS:
-            try:
-                self._headers.update(self._decoder.decode(self._block))
-            except HpackError as error:
-                raise StatusError(INTERNAL, str(error)) from error
+            for event in client.receive_data(data):
+                if isinstance(event, events.ResponseReceived | events.TrailersReceived):
+                    received |= {str(name): str(value) for name, value in event.headers}
+                elif isinstance(event, events.DataReceived):
+                    body += event.data
+                elif isinstance(event, events.StreamEnded):
+                    _check_status(received)
+                    return body[_PREFIX_BYTES:]
+                elif isinstance(event, events.StreamReset | events.ConnectionTerminated):
+                    raise StatusError(INTERNAL, "the server ended the call without a status")
+    except exceptions.H2Error as error:
+        raise StatusError(INTERNAL, f"HTTP/2 failed: {error!r}") from error
 
 
-def _without_padding(flags: int, payload: bytes) -> bytes:
-    return payload[1 : len(payload) - payload[0]] if flags & frames.PADDED and payload else payload
-
-
-def _frame(kind: int, flags: int, stream_id: int, payload: bytes) -> bytes:
-    return frames.encode_header(len(payload), kind, flags, stream_id) + payload
+def _check_status(headers: dict[str, str]) -> None:
+    code = headers.get("grpc-status", "")
+    if code != str(OK):
+        message = unquote(headers.get("grpc-message", "")) or f"HTTP status {headers.get(':status')}"
+        raise StatusError(int(code) if code.isdecimal() and len(code) <= 2 else UNKNOWN, message)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from trio.testing import MockClock
+from trio.testing import MockClock, memory_stream_pair
 
 from ha import grpc
 from ha.grpc.client import request
@@ -20,3 +20,22 @@ async def test_failed_call_raises_its_status(autojump_clock: MockClock) -> None:
     async with grpc_server({}) as server:
         with pytest.raises(grpc.StatusError, match="unknown method /other"):
             await request(await server.dial(), "/other", b"", authority="a")
+
+
+@pytest.mark.parametrize(
+    "response",
+    [
+        pytest.param(b"", id="nothing"),
+        pytest.param(b"HTTP/1.1 400 Bad Request\r\n\r\n", id="HTTP/1.1"),
+        pytest.param(bytes.fromhex("000001 01 05 00000001 80"), id="malformed headers"),
+        pytest.param(bytes.fromhex("000001 01 05 00000001 88"), id="no gRPC status"),
+        pytest.param(bytes.fromhex("000004 03 00 00000001 00000008"), id="reset"),
+        pytest.param(bytes.fromhex("000001 06 00 00000000 00"), id="short ping"),
+    ],
+)
+async def test_a_bad_response_fails_the_call(response: bytes) -> None:
+    ours, theirs = memory_stream_pair()
+    await theirs.send_all(response)
+    await theirs.send_eof()
+    with pytest.raises(grpc.StatusError):
+        await request(ours, "/echo", b"", authority="a")
