@@ -7,12 +7,11 @@ other.
 
 from __future__ import annotations
 
-import re
-import textwrap
-from collections.abc import Iterator
+from math import inf
 from typing import Any, TypeAlias
 
 import msgspec
+import yaml
 from msgspec import inspect
 
 from ha.spec.durations import format_duration
@@ -26,20 +25,14 @@ from ha.spec.vocabulary import TimingsName
 _WIDTH = 110
 _WHOLE = ("topology", "experiment", "nodes", "workloads", "faults")
 """Fields that always take several lines."""
-_PLAIN = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_./()' ]*[-A-Za-z0-9_./()'])?")
-_FOLDABLE = re.compile(r"[!-~]+(?: [!-~]+)*")
-_Tree: TypeAlias = "str | list[_Tree] | dict[str, _Tree]"
-"""Scalars are already spelled as in YAML."""
+_Tree: TypeAlias = "str | float | list[_Tree] | dict[str, _Tree]"
 
 
 def dump(scenario: Scenario, *, comment: str = "") -> str:
     """Return a Scenario file that loads as an equal scenario. `comment`: text for the top of the file."""
-    fields: dict[str, _Tree] = {"apiVersion": API_VERSION, "kind": "Scenario", "name": _text(scenario.name)}
-    fields |= {
-        name: _text(value) if isinstance(value, str) else str(value)
-        for name, value in (("world", scenario.world), ("seed", scenario.seed), ("mutant", scenario.mutant))
-        if value is not None
-    }
+    fields: dict[str, _Tree] = {"apiVersion": API_VERSION, "kind": "Scenario", "name": scenario.name}
+    optional = {"world": scenario.world, "seed": scenario.seed, "mutant": scenario.mutant}
+    fields |= {name: value for name, value in optional.items() if value is not None}
     if scenario.branches:
         fields["branches"] = [_struct(branch) for branch in scenario.branches]
     fields["topology"] = _topology(scenario.topology)
@@ -47,18 +40,19 @@ def dump(scenario: Scenario, *, comment: str = "") -> str:
     if scenario.experiment.topologies == [scenario.topology.name]:
         del experiment["topologies"]
     fields["experiment"] = experiment
-    above = [f"# {line}".rstrip() for line in comment.splitlines()]
-    return "\n".join([*above, *_block(fields, "")]) + "\n"
+    root = _Representer(default_flow_style=True, sort_keys=False).represent_data(fields)
+    _expand(root, 0)
+    return "".join(f"# {line}".rstrip() + "\n" for line in comment.splitlines()) + _serialize(root, _WIDTH)
 
 
 # ---- values to trees
 
 
-def _topology(shape: Topology) -> dict[str, _Tree]:
-    fields = _struct(shape)
+def _topology(topology: Topology) -> dict[str, _Tree]:
+    fields = _struct(topology)
     fields.pop("timings", None)
-    if shape.timings_name != "upstream":
-        fields["timings"] = _timings(shape.timings, shape.timings_name)
+    if topology.timings_name != "upstream":
+        fields["timings"] = _timings(topology.timings, topology.timings_name)
     return fields
 
 
@@ -86,75 +80,52 @@ def _struct(value: msgspec.Struct) -> dict[str, _Tree]:
 def _value(value: Any, type_: inspect.Type) -> _Tree:  # noqa: ANN401  (any value of a field)
     plain = unwrap(type_)
     if isinstance(value, Target) and value == Target(select=value.select):
-        return _text(value.select)
+        return value.select
     if isinstance(value, msgspec.Struct):
         return _struct(value)
     if isinstance(plain, inspect.ListType):
         return [_value(item, plain.item_type) for item in value]
     if isinstance(plain, inspect.DictType):
         return {key: _value(item, plain.value_type) for key, item in value.items()}
-    return format_duration(value) if is_duration(type_) else _scalar(value)
+    if is_duration(type_):
+        return format_duration(value)
+    return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 1e15 else value
 
 
-def _scalar(value: str | float) -> str:
-    if isinstance(value, str):
-        return _text(value)
-    return f"{value:.0f}" if value == round(value) and abs(value) < 1e15 else repr(value)
+# ---- trees to text
 
 
-def _text(text: str) -> str:
-    if _PLAIN.fullmatch(text) and plain_value(text) == text:
-        return text
-    return '"' + "".join(_escaped(letter) for letter in text) + '"'
+class _Representer(yaml.representer.SafeRepresenter):
+    def represent_scalar(self, tag: str, value: str, style: str | None = None) -> yaml.ScalarNode:
+        """PyYAML quotes what YAML 1.1 would misread. Also quote what `parse` would misread, such as ``1e3``."""
+        if tag.endswith(":str") and not (value.isprintable() and plain_value(value) == value):
+            style = '"'
+        return super().represent_scalar(tag, value, style)
 
 
-def _escaped(letter: str) -> str:
-    if letter in '"\\':
-        return "\\" + letter
-    return letter if letter == " " or letter.isprintable() else f"\\U{ord(letter):08x}"
+class _Dumper(yaml.SafeDumper):
+    def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
+        """Indent a list under its key."""
+        super().increase_indent(flow, indentless=False)
+
+    def write_folded(self, text: str) -> None:
+        """Leave room for a word, because PyYAML breaks a line only after it has passed the width."""
+        self.best_width -= 10
+        super().write_folded(text)
+        self.best_width += 10
 
 
-# ---- trees to lines
+def _serialize(node: yaml.Node, width: float) -> str:
+    return yaml.serialize(node, Dumper=_Dumper, width=width, allow_unicode=True)
 
 
-def _flow(tree: _Tree) -> str:
-    if isinstance(tree, dict):
-        return "{" + ", ".join(f"{key}: {_flow(value)}" for key, value in tree.items()) + "}"
-    if isinstance(tree, list):
-        return "[" + ", ".join(map(_flow, tree)) + "]"
-    return tree
-
-
-def _block(fields: dict[str, _Tree], indent: str) -> Iterator[str]:
-    for key, value in fields.items():
-        line = f"{indent}{key}: {_flow(value)}"
-        if isinstance(value, str):
-            yield from [line] if len(line) <= _WIDTH else _folded(f"{indent}{key}: ", value, indent + "  ")
-        elif not value or (key not in _WHOLE and len(line) <= _WIDTH):
-            yield line
-        elif isinstance(value, dict):
-            yield f"{indent}{key}:"
-            yield from _block(value, indent + "  ")
-        else:
-            yield f"{indent}{key}:"
-            yield from _items(value, indent + "  ")
-
-
-def _items(items: list[_Tree], indent: str) -> Iterator[str]:
-    for item in items:
-        line = f"{indent}- {_flow(item)}"
-        if len(line) <= _WIDTH or not isinstance(item, dict):
-            yield line
-        else:
-            first, *rest = _block(item, indent + "  ")
-            yield f"{indent}- {first.lstrip()}"
-            yield from rest
-
-
-def _folded(before: str, written: str, indent: str) -> list[str]:
-    """Fold a long text over several lines, which YAML joins again."""
-    text = written.strip('"')
-    if not _FOLDABLE.fullmatch(text) or "\\" in text:
-        return [before + written]
-    lines = textwrap.wrap(text, _WIDTH - len(indent), break_long_words=False, break_on_hyphens=False)
-    return [before + ">-", *(indent + line for line in lines)]
+def _expand(node: yaml.Node, indent: int) -> None:
+    """Write a node on several lines, and likewise each of its parts that does not fit into one line."""
+    if isinstance(node, yaml.CollectionNode):
+        node.flow_style = False
+        for part in node.value:
+            key, value = (part[0].value, part[1]) if isinstance(node, yaml.MappingNode) else ("", part)
+            if key in _WHOLE or indent + len(f"{key}: ") + _serialize(value, inf).index("\n") > _WIDTH:
+                _expand(value, indent + 2)
+    elif isinstance(node, yaml.ScalarNode) and node.style is None and node.value == node.value.strip():
+        node.style = ">" if " " in node.value else None

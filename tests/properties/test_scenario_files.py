@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import msgspec
 import pytest
-from hypothesis import HealthCheck, given, settings
+import yaml
+from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from ha.spec import Scenario
@@ -47,3 +49,34 @@ def test_a_written_scenario_is_readable() -> None:
     assert "\n  timings: fast\n" in text
     assert "\n    - {fault: kill, target: {select: worker, take: one}, at: 3s, for: 46s}\n" in text
     assert max(map(len, text.splitlines())) <= 120
+
+
+AWKWARD = [
+    "no",
+    "1e3",
+    "0x10",
+    "1:30",
+    "null",
+    "09",
+    "é😀",
+    "\0\x1b\x7f",
+    "\x85",
+    "\u2028",
+    "\ufeff",
+    "\n",
+    " ",
+    "#",
+    ": ",
+]
+
+
+@settings(MODEST, max_examples=30)
+@given(parts=st.lists(st.sampled_from([*AWKWARD, "word " * 12, "'", '"', "\\", "- "]) | st.text(), min_size=1))
+@example(parts=AWKWARD)
+def test_any_text_survives_a_round_trip(tmp_path: Path, parts: list[str]) -> None:
+    spec = scenario("stacked-3")
+    for text in ("".join(parts), *(parts if parts is AWKWARD else ())):
+        spec = msgspec.structs.replace(spec, topology=msgspec.structs.replace(spec.topology, description=text))
+        written = dump(spec)
+        assert read_back(tmp_path, written) == spec
+        assert yaml.safe_load(written)["topology"].get("description", "") == text
