@@ -5,6 +5,10 @@ of gRPC sends few headers of its own, so `encode_headers` writes plain literals,
 
 The Huffman code of appendix B is canonical: the symbols of each length, in order, determine all codes. So the table
 lists only the symbols.
+
+Rejected: the package ``hpack``. With it, a read costs the store 136 µs of CPU time instead of 63 µs (256 clients).
+Remembering the last block closes that gap only for clients that repeat it. Clients in Go send a new ``grpc-timeout`` in
+each call that has a deadline. Such a block takes ``hpack`` 85 µs, and this decoder 20 µs.
 """
 
 from __future__ import annotations
