@@ -38,7 +38,7 @@ A, CNAME, PTR, SRV, ANY = 1, 5, 12, 33, 255
 NO_ERROR, FORMAT_ERROR, SERVER_FAILURE, NO_SUCH_NAME, REFUSED = 0, 1, 2, 3, 5
 _TTL_S, _IDLE_S = 5, 10.0
 _UDP_BYTES_MAX, _TCP_BYTES_MAX, _ALIASES_MAX = 512, 65535, 8
-_OWN_NAME = re.compile(r"(.*\.)?(cluster\.local|127\.in-addr\.arpa)|[^.]+")
+_OWN_NAME = re.compile(r"(.*\.)?(cluster\.local|(10|127)\.in-addr\.arpa)|[^.]+")
 _POD_NAME = re.compile(r"([-0-9]+)\.[^.]+\.pod\.cluster\.local")
 
 

@@ -56,6 +56,8 @@ def query(name: str) -> bytes:
         ("loop.default.svc.cluster.local", A, SERVER_FAILURE, []),
         ("1-2-3-4.default.pod.cluster.local", A, NO_ERROR, [bytes([1, 2, 3, 4])]),
         ("default.svc.cluster.local", A, NO_ERROR, []),
+        ("9.0.1.10.in-addr.arpa", PTR, NO_SUCH_NAME, []),
+        ("9.0.1.110.in-addr.arpa", PTR, REFUSED, []),
         ("example.com", A, REFUSED, []),
     ],
 )
