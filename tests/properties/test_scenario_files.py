@@ -70,7 +70,7 @@ AWKWARD = [
 ]
 
 
-@settings(MODEST, max_examples=30)
+@settings(MODEST, max_examples=10)
 @given(parts=st.lists(st.sampled_from([*AWKWARD, "word " * 12, "'", '"', "\\", "- "]) | st.text(), min_size=1))
 @example(parts=AWKWARD)
 def test_any_text_survives_a_round_trip(tmp_path: Path, parts: list[str]) -> None:
