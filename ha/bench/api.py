@@ -15,13 +15,13 @@ import trio
 from ha import metrics
 from ha.bench.clusters import RunningCluster, running_cluster
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
-from ha.cluster.cluster import NotReadyError
 from ha.experiment.failures import unwrapped_errors
 from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP
 from ha.spec.benchmarks import Api
+from ha.system import NotReadyError
 
 _READS, _WRITES, _EVENTS = _CASES = ("cached reads", "writes", "watch events")
 _NAMESPACE = "default"
@@ -110,7 +110,7 @@ async def _per_cpu_s(http: Client, load: Callable[[], Awaitable[int]]) -> float:
 
 
 async def _measure(up: RunningCluster, spec: Api, session: Session[_Rates]) -> None:
-    server = next(iter(up.layout.api_servers.values()))
+    server = next(iter(up.plan.api_servers.values()))
     async with (
         aclosing(KubeClient(up.host.net, server, user_agent="ha-bench", timeout_s=_TIMEOUT_S)) as client,
         aclosing(Client(up.host.net, server)) as http,

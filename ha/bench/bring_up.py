@@ -15,13 +15,13 @@ import trio
 
 from ha.bench.clusters import running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
-from ha.cluster.cluster import NotReadyError
 from ha.experiment import environment
 from ha.experiment.failures import unwrapped_errors
 from ha.history import Event, MemberSample, NodeCondition, ReadyChange
 from ha.history.benchmark import FigureTable
 from ha.spec import Topology
 from ha.spec.benchmarks import BringUp
+from ha.system import NotReadyError
 
 _STORE, _API_SERVERS, _NODES, _READY = "store", "API servers", "Nodes", "ready"
 _OURS, _ETCD = "ours", "with etcd"

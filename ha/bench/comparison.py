@@ -26,8 +26,7 @@ from numpy.typing import NDArray
 from ha.bench import machine_pairs, outages, reliability, short_rounds
 from ha.bench.measure import CannotMeasureError, Listener, Session, rotated
 from ha.bench.pool import process_pool
-from ha.cluster.cluster import NotReadyError
-from ha.cluster.view import NoLeaderSeenError
+from ha.cluster.system import KUBERNETES
 from ha.experiment import environment, processes, simulation
 from ha.experiment.branching import BranchingSimulator
 from ha.experiment.failures import unwrapped_errors
@@ -45,6 +44,7 @@ from ha.history.result import Result, Run
 from ha.spec import ROLES, Expect, Experiment, Scenario, Topology, Workload, load
 from ha.spec.comparison import ComparedFailure, Comparison
 from ha.spec.override import override, scale_times
+from ha.system import NoLeaderSeenError, NotReadyError
 from ha.workload import NotSetUpError
 from ha.world.real.zygote.client import WorldLostError
 from ha.world.real.zygote.process import LeftoverError
@@ -264,7 +264,9 @@ def _run_short(step: _Step, directory: Path) -> _Figures:
 
 def _run_full(step: _Step, directory: Path, keep: Callable[[Run, Path], None], repeat: str) -> _Figures:
     (scenario,) = step.scenarios
-    run = trio.run(partial(processes.run_scenario, scenario, seed=step.seed, directory=directory, repeat=repeat))
+    run = trio.run(
+        partial(processes.run_scenario, KUBERNETES, scenario, seed=step.seed, directory=directory, repeat=repeat)
+    )
     keep(run, directory)
     if not scenario.experiment.faults:
         return _Figures(undisturbed=[_undisturbed(step, run.result)])
@@ -283,7 +285,7 @@ def _run_simulated(session: Session[_Figures], steps: Sequence[_Step]) -> None:
 
 def _simulate(step: _Step) -> _Figures:
     try:
-        with unwrapped_errors(), closing(BranchingSimulator()) as simulator:
+        with unwrapped_errors(), closing(BranchingSimulator(KUBERNETES)) as simulator:
             if step.is_short:
                 return _Figures(runs=short_rounds.simulate(step.scenarios, step.rounds))
             runs = ((simulator.run(one, seed=step.seed), one) for one in step.scenarios)
@@ -306,7 +308,7 @@ def _simulate_other(name: str) -> FailureRun:
     paced = scale_times(scenario.experiment, _OTHER_EXPERIMENTS[name])
     experiment = msgspec.structs.replace(paced, workloads=_OTHER_LOAD, observe_s=10.0, expect=Expect())
     scenario = msgspec.structs.replace(scenario, experiment=experiment)
-    run, _ = simulation.run_scenario(scenario, seed=1)
+    run, _ = simulation.run_scenario(KUBERNETES, scenario, seed=1)
     return outages.summarize(run, scenario, 0)
 
 

@@ -20,14 +20,13 @@ import trio
 
 from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
-from ha.cluster.cluster import NotReadyError
-from ha.cluster.view import NoLeaderSeenError
 from ha.etcd.api import PutRequest
 from ha.experiment import environment
 from ha.experiment.failures import unwrapped_errors
 from ha.history.benchmark import FigureTable
 from ha.http import Client, HttpError
 from ha.spec.benchmarks import Failover, FailoverCase
+from ha.system import NoLeaderSeenError, NotReadyError
 from ha.world import NotAttestedError, Random
 
 _READY_S = 60.0
@@ -53,7 +52,7 @@ class _Writers:
         self._acknowledged = trio.Event()
 
     async def run(self) -> None:
-        clients = [Client(self._up.host.net, address) for address in self._up.layout.members.values()]
+        clients = [Client(self._up.host.net, address) for address in self._up.plan.members.values()]
         begun_s, sent = trio.current_time(), 0
         try:
             async with trio.open_nursery() as nursery:

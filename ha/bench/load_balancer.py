@@ -23,6 +23,7 @@ import trio
 from ha.bench.backend import Config
 from ha.bench.closed_loop import ClosedLoop, in_thread
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.cluster.cluster import PROGRAMS
 from ha.cluster.plan import Plan, plan
 from ha.experiment import environment, worlds
 from ha.experiment.failures import unwrapped_errors
@@ -113,7 +114,7 @@ def _with_haproxy(spec: LoadBalancing) -> Topology:
 async def _boot_routes(spec: LoadBalancing, real: Topology, directory: Path) -> AsyncIterator[list[_Route]]:
     """Boot the backends and both balancers. `real`: the topology with HAProxy."""
     nodes = [*spec.shape.node_roles, _REFERENCE]
-    async with worlds.real(nodes=nodes, directory=directory, seed=_SEED) as world:
+    async with worlds.real(PROGRAMS, nodes=nodes, directory=directory, seed=_SEED) as world:
         addresses = {node: world.address(node) for node in nodes}
         ours = plan(spec.shape, addresses, cluster_token="")
         haproxy = plan(real, addresses | {_FRONT: addresses[_REFERENCE]}, cluster_token="")
@@ -131,14 +132,14 @@ def _config(spec: LoadBalancing, port: int) -> Config:
     return Config(port=port, response_bytes=spec.response_bytes, bulk_bytes=spec.bulk_bytes)
 
 
-def _endpoint(layout: Plan) -> Address:
-    assert layout.endpoint is not None, "there are control planes"
-    return layout.endpoint
+def _endpoint(planned: Plan) -> Address:
+    assert planned.endpoint is not None, "there are control planes"
+    return planned.endpoint
 
 
-async def _boot(world: World, node: str, layout: Plan) -> int:
+async def _boot(world: World, node: str, planned: Plan) -> int:
     """Boot the balancer of a plan on a node. Returns its pid."""
-    first = layout.nodes[_FRONT]
+    first = planned.nodes[_FRONT]
     return (await world.boot(node, first.process, first.program, first.config)).pid
 
 

@@ -11,6 +11,7 @@ from itertools import combinations_with_replacement
 from multiprocessing.pool import Pool
 
 from ha.check.summary import group_of
+from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import BranchingSimulator
 from ha.history.comparison import MachinePairs, PairOutcome
 from ha.spec import Experiment, Fault, Scenario, Target, Topology, Workload
@@ -25,7 +26,7 @@ _LOAD = [
     Workload(type="cached-read", clients=2, rate_per_s=10.0),
 ]
 
-_simulator = BranchingSimulator()
+_simulator = BranchingSimulator(KUBERNETES)
 
 
 def simulate(shapes: Sequence[Topology], pool: Pool) -> list[MachinePairs]:

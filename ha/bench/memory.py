@@ -19,7 +19,6 @@ import trio
 
 from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
-from ha.cluster.cluster import NotReadyError
 from ha.experiment import environment
 from ha.experiment.failures import unwrapped_errors
 from ha.history.benchmark import FigureTable
@@ -29,6 +28,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP
 from ha.spec import Topology
 from ha.spec.benchmarks import Memory
+from ha.system import NotReadyError
 from ha.world import Address
 
 _MIB = 1024 * 1024
@@ -76,8 +76,8 @@ def _measure(spec: Memory, shape: Topology, directory: Path) -> dict[str, _Sizes
 
 async def _fill(up: RunningCluster, spec: Memory) -> None:
     """Create the objects and wait until they are in every API server's cache. Raises CannotMeasureError."""
-    assert up.layout.endpoint is not None, "there is a control plane"
-    client = _client(up, up.layout.endpoint)
+    assert up.plan.endpoint is not None, "there is a control plane"
+    client = _client(up, up.plan.endpoint)
     numbers = iter(range(spec.objects))
 
     async def create() -> None:
@@ -90,7 +90,7 @@ async def _fill(up: RunningCluster, spec: Memory) -> None:
                 for _ in range(min(_CLIENTS, spec.objects)):
                     nursery.start_soon(create)
             newest = (await client.list(CONFIG_MAP, "default", field_selector=_FIRST)).resource_version
-        for address in up.layout.api_servers.values():
+        for address in up.plan.api_servers.values():
             async with aclosing(_client(up, address)) as each:
                 await each.list(CONFIG_MAP, "default", resource_version=newest, field_selector=_FIRST)
         return

@@ -20,7 +20,6 @@ import trio
 from ha.bench import hollow_nodes
 from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
-from ha.cluster.cluster import NotReadyError
 from ha.experiment import environment
 from ha.experiment.failures import unwrapped_errors
 from ha.history.benchmark import FigureTable
@@ -32,6 +31,7 @@ from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, NODE, Object
 from ha.node.kubelet.config import Config as KubeletConfig
 from ha.spec import Topology
 from ha.spec.benchmarks import Scale, ScaleCase
+from ha.system import NotReadyError
 
 _PROGRAM = "ha.bench.hollow_nodes:serve"
 _NAMESPACE = "default"
@@ -86,20 +86,20 @@ def _measure(case: ScaleCase, shape: Topology, directory: Path) -> _Figures:
 
 async def measure_start(up: RunningCluster, case: ScaleCase) -> _Figures:
     """Start the nodes, then the Pods, and measure both. Raises CannotMeasureError, HttpError, ApiError."""
-    assert up.layout.endpoint is not None, "there is a control plane"
-    timings = up.layout.topology.timings
+    assert up.plan.endpoint is not None, "there is a control plane"
+    timings = up.plan.topology.timings
     kubelet = KubeletConfig(
         node_name="",
-        api_server=str(up.layout.endpoint),
+        api_server=str(up.plan.endpoint),
         node_lease_duration_s=timings.node_lease_duration,
         node_lease_renew_s=timings.node_lease_renew,
         node_status_update_s=timings.node_status_update,
         client_timeout_s=_TIMEOUT_S,
     )
     config = hollow_nodes.Config(case.nodes, kubelet)
-    async with aclosing(KubeClient(up.host.net, up.layout.endpoint, user_agent="ha-bench", timeout_s=60.0)) as client:
+    async with aclosing(KubeClient(up.host.net, up.plan.endpoint, user_agent="ha-bench", timeout_s=60.0)) as client:
         begun_s = trio.current_time()
-        node = next(iter(up.layout.topology.node_roles))
+        node = next(iter(up.plan.topology.node_roles))
         await up.world.boot(node, "hollow-nodes", _PROGRAM, msgspec.json.encode(config))
         await _wait(_ready_nodes, client, case.nodes, "nodes")
         nodes_ready_s = trio.current_time() - begun_s
@@ -149,9 +149,9 @@ def _deployment(name: str, replicas: int) -> Object:
 
 async def _probe(up: RunningCluster, latencies_s: list[float]) -> None:
     """Send requests at a fixed rate until cancelled. The latency of a failed request is the time until it failed."""
-    assert up.layout.endpoint is not None, "there is a control plane"
+    assert up.plan.endpoint is not None, "there is a control plane"
     async with (
-        aclosing(KubeClient(up.host.net, up.layout.endpoint, user_agent="ha-probe", timeout_s=_TIMEOUT_S)) as client,
+        aclosing(KubeClient(up.host.net, up.plan.endpoint, user_agent="ha-probe", timeout_s=_TIMEOUT_S)) as client,
         trio.open_nursery() as nursery,
     ):
 

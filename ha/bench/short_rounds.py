@@ -22,21 +22,20 @@ import trio
 from ha.bench.outages import with_outages
 from ha.chaos import Injector
 from ha.check.summary import group_of
-from ha.cluster.cluster import Cluster
-from ha.cluster.plan import plan
+from ha.cluster.cluster import PROGRAMS, Cluster
 from ha.cluster.view import View
-from ha.cluster.workloads.drivers import Load
 from ha.experiment import worlds
 from ha.experiment.judge import fault_records
 from ha.history import Event, FaultEvent, Operation
 from ha.history.comparison import FailureRun
 from ha.history.result import Window
-from ha.spec import Experiment, Fault, Scenario, rules
-from ha.spec.faults import FAULT_KINDS, INSTANT
+from ha.spec import Experiment, Fault, Scenario
+from ha.spec.faults import INSTANT
 from ha.spec.workloads import WORKLOADS
+from ha.system import bring_up
+from ha.workload import LoadGenerator
 from ha.world import Host, Random, World, sim
 
-_READY_S = 60.0
 _SUCCESSES = {"write": 5, "read": 1}
 """An operation group has recovered when this many requests, all sent after the fault, have succeeded."""
 _ELECTIONS_WITHOUT_QUORUM = 3
@@ -45,9 +44,9 @@ _ELECTIONS_WITHOUT_QUORUM = 3
 
 async def run_real(scenarios: Sequence[Scenario], round_: int, directory: Path) -> list[FailureRun]:
     """Measure one round of scenarios that have the same topology. Raises what `processes.run_scenario` raises."""
-    nodes, runs = list(scenarios[0].topology.node_roles), []
+    nodes, network, runs = list(scenarios[0].topology.node_roles), scenarios[0].topology.network, []
     async with (
-        worlds.real(nodes=nodes, directory=directory, seed=round_ + 1) as world,
+        worlds.real(PROGRAMS, nodes=nodes, directory=directory, seed=round_ + 1, network=network) as world,
         _loaded_cluster(world, scenarios) as cluster,
     ):
         for scenario in scenarios:
@@ -79,18 +78,8 @@ def simulate(scenarios: Sequence[Scenario], rounds: range) -> list[FailureRun]:
 async def _loaded_cluster(world: World, scenarios: Sequence[Scenario]) -> AsyncIterator[_LoadedCluster]:
     """Boot a cluster that supports the faults of all scenarios, and run the clients that write."""
     topology, experiments = scenarios[0].topology, [one.experiment for one in scenarios]
-    cluster_plan = plan(
-        topology,
-        {node: world.address(node) for node in topology.node_roles},
-        cluster_token="ha-short-round",  # noqa: S106  (a name, not a secret)
-        member_link_faults=any(rules.hits_member_links(topology, one) for one in experiments),
-        disk_faults=any(FAULT_KINDS[fault.fault].disk for one in experiments for fault in one.faults),
-    )
-    cluster = Cluster(world, cluster_plan)
-    async with world.client("load") as host, aclosing(View(host, cluster_plan)) as view, trio.open_nursery() as nursery:
-        await nursery.start(cluster.supervise)
-        await cluster.boot_all()
-        await cluster.wait_ready(host, timeout_s=_READY_S)
+    cluster = Cluster.deploy(world, msgspec.structs.replace(topology, security="none"), "short-round", experiments)
+    async with bring_up(cluster, "load") as host, aclosing(cluster.view(host)) as view, trio.open_nursery() as nursery:
         loaded = _LoadedCluster(cluster, host, view, experiments[0])
         await loaded.load.set_up()
         async with loaded.load.running():
@@ -112,12 +101,10 @@ class _LoadedCluster:
         self._events: list[Event] = []
         writers = [one for one in experiment.workloads if "write" in WORKLOADS[one.type].operations]
         self._groups = {group for one in writers for group in WORKLOADS[one.type].operations}
-        self.load = Load(
+        self.load = LoadGenerator(
             writers,
+            cluster.driver,
             host=host,
-            server=cluster.plan.endpoint,
-            members=cluster.plan.members,
-            pod_nodes=[],
             record=self._operations.append,
             record_watch=lambda _: None,
             now_s=trio.current_time,
@@ -126,7 +113,7 @@ class _LoadedCluster:
 
     async def wait_redundant(self) -> None:
         """Wait until all components are ready, and the load balancer has checked them. Raises NotReadyError."""
-        await self._cluster.wait_ready(self._host, timeout_s=_READY_S)
+        await self._cluster.wait_ready(self._host, timeout_s=self._cluster.ready_limit_s)
         await trio.sleep(self._timings.load_balancer_check)
 
     async def measure(self, experiment: Experiment, round_: int, injections: trio.Nursery) -> FailureRun:

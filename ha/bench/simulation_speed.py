@@ -20,6 +20,7 @@ import trio
 from trio._core._mock_clock import MockClock  # `trio.testing` would import pytest
 
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import HungError, run_scenario
 from ha.history import Event, Operation, PhaseEvent
 from ha.history.benchmark import FigureTable
@@ -159,7 +160,7 @@ def _function_name(code: CodeType | str) -> str:
 def _simulate(scenario: Scenario, seed: int, profiler: _Profiler | None = None) -> _Stopwatch:
     watch = _Stopwatch(profiler)
     try:
-        run, _ = run_scenario(scenario, seed=seed, listener=watch)
+        run, _ = run_scenario(KUBERNETES, scenario, seed=seed, listener=watch)
     except (EscapeError, HungError) as error:
         raise CannotMeasureError(str(error)) from error
     if not watch.virtual_s > 0:

@@ -23,7 +23,6 @@ import trio
 from ha.bench import busy, h2load
 from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
-from ha.cluster.cluster import NotReadyError
 from ha.etcd.api import CompactionRequest, PutRequest, RangeRequest
 from ha.etcd.errors import EtcdError
 from ha.etcd.messages import MESSAGES
@@ -33,6 +32,7 @@ from ha.history.benchmark import FigureTable
 from ha.http import Client, HttpError
 from ha.spec import StoreThroughput, Topology
 from ha.spec.benchmarks import StoreOperation, ThroughputCase
+from ha.system import NotReadyError
 from ha.world import Address, Random
 from ha.world.real.resource_usage import cpu_time_s
 
@@ -80,14 +80,14 @@ class _Store:
     requests: dict[StoreOperation, list[PutRequest | RangeRequest]]
 
     async def leader(self) -> Address:
-        return self.up.layout.members[await self.up.view.etcd_leader()]
+        return self.up.plan.members[await self.up.view.etcd_leader()]
 
     def client(self, address: Address) -> Client:
         return Client(self.up.host.net, address)
 
     async def members_s(self) -> float:
         """Processor time of all members so far."""
-        running = [process for node in self.up.layout.members for process in await self.up.world.processes(node)]
+        running = [process for node in self.up.plan.members for process in await self.up.world.processes(node)]
         return sum(cpu_time_s(process.pid) for process in running if process.name == "etcd")
 
     async def request(self, client: Client, operation: StoreOperation, message: PutRequest | RangeRequest) -> bytes:
@@ -161,7 +161,7 @@ def _requests(spec: StoreThroughput) -> dict[StoreOperation, list[PutRequest | R
 
 async def _measure(store: _Store, api: str, case: ThroughputCase, duration_s: float) -> _Figures:
     """The figures of one case on one store."""
-    servers = [await store.leader()] if case.ask == "leader" else list(store.up.layout.members.values())
+    servers = [await store.leader()] if case.ask == "leader" else list(store.up.plan.members.values())
     message, is_grpc = store.requests[case.operation][0], api != _JSON
     request = h2load.Request(
         path=(_METHODS if is_grpc else _PATHS)[case.operation],

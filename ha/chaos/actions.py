@@ -10,7 +10,7 @@ from typing import Protocol
 import trio
 
 from ha.chaos.targets import Victim
-from ha.cluster.cluster import Cluster
+from ha.system import Supervisor
 from ha.world import Bandwidth, Cut, Delay, Disturbance, Evidence, Link, NotAttestedError, Refuse, SlowDisk
 
 _STOP_GRACE_S = 1.0
@@ -29,12 +29,12 @@ class Action(Protocol):
     """
 
     def disables(self, core: Collection[str], members: Collection[str]) -> bool:
-        """Report whether it can keep the nodes of `core` from serving. `members`: all hosts of etcd members."""
+        """Report whether it can keep the nodes of `core` from serving. `members`: the nodes that vote."""
         ...
 
-    async def inject(self, cluster: Cluster) -> Evidence: ...
+    async def inject(self, supervisor: Supervisor) -> Evidence: ...
 
-    async def undo(self, cluster: Cluster) -> Evidence: ...
+    async def undo(self, supervisor: Supervisor) -> Evidence: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,25 +52,25 @@ class _VictimAction:
 class KillAction(_VictimAction):
     """SIGKILL, like a power cut (a whole node) or the OOM killer (one process).
 
-    A node stays down until this is undone. A single process is restarted by its kubelet or, if it is the first process
-    of the node, by the init system. Undoing waits for that.
+    A node stays down until this is undone. A single process is restarted by the first process of its node, or
+    else by the init system. Undoing waits for that.
     """
 
     boot_delay_s: float = 0.0
 
-    async def inject(self, cluster: Cluster) -> Evidence:
+    async def inject(self, supervisor: Supervisor) -> Evidence:
         node, process = self.victim.node, self.victim.process
         if process is not None:
-            return await _end_once(cluster, self.victim, cluster.signal(node, "kill", process=process))
-        await cluster.hold("down", node, None)
-        return await _unless_down(cluster.power_off(node))
+            return await _end_once(supervisor, self.victim, supervisor.signal(node, "kill", process=process))
+        await supervisor.hold("down", node, None)
+        return await _unless_down(supervisor.power_off(node))
 
-    async def undo(self, cluster: Cluster) -> Evidence:
+    async def undo(self, supervisor: Supervisor) -> Evidence:
         if self.victim.process is not None:
-            return await _wait_running(cluster, self.victim.node, self.victim.process)
+            return await _wait_running(supervisor, self.victim.node, self.victim.process)
         if self.boot_delay_s:
             await trio.sleep(self.boot_delay_s)
-        return await cluster.release("down", self.victim.node, None)
+        return await supervisor.release("down", self.victim.node, None)
 
 
 class WipeDiskAction(KillAction):
@@ -80,24 +80,24 @@ class WipeDiskAction(KillAction):
     member that refuses to start because its disk is damaged.
     """
 
-    async def inject(self, cluster: Cluster) -> Evidence:
+    async def inject(self, supervisor: Supervisor) -> Evidence:
         node, process = self.victim.node, self.victim.process
         if process is None:
-            await cluster.hold("down", node, None)
-            return await self._wipe(cluster, partial(cluster.power_off, node))
-        await cluster.hold("paused", node, process)  # covers a start during the wipe
+            await supervisor.hold("down", node, None)
+            return await self._wipe(supervisor, partial(supervisor.power_off, node))
+        await supervisor.hold("paused", node, process)  # covers a start during the wipe
         try:
-            if process not in {info.name for info in await cluster.world.processes(node)}:
-                return await cluster.world.wipe(node, process=process)  # it is down, perhaps because of its disk
-            return await self._wipe(cluster, partial(cluster.signal, node, "kill", process=process))
+            if process not in {info.name for info in await supervisor.world.processes(node)}:
+                return await supervisor.world.wipe(node, process=process)  # it is down, perhaps because of its disk
+            return await self._wipe(supervisor, partial(supervisor.signal, node, "kill", process=process))
         finally:
-            await cluster.release("paused", node, process)
+            await supervisor.release("paused", node, process)
 
-    async def _wipe(self, cluster: Cluster, kill: Callable[[], Awaitable[Evidence]]) -> Evidence:
+    async def _wipe(self, supervisor: Supervisor, kill: Callable[[], Awaitable[Evidence]]) -> Evidence:
         node, process = self.victim.node, self.victim.process
         try:
-            await _unless_down(cluster.signal(node, "pause", process=process))
-            wiped = await cluster.world.wipe(node, process=process)
+            await _unless_down(supervisor.signal(node, "pause", process=process))
+            wiped = await supervisor.world.wipe(node, process=process)
         finally:
             killed = await _unless_down(kill())
         return {**killed, **wiped}
@@ -106,44 +106,44 @@ class WipeDiskAction(KillAction):
 class PauseAction(_VictimAction):
     """SIGSTOP: processes freeze with open connections, as under a stalled hypervisor or heavy swapping."""
 
-    async def inject(self, cluster: Cluster) -> Evidence:
-        await cluster.hold("paused", self.victim.node, self.victim.process)
-        return await _unless_down(cluster.signal(self.victim.node, "pause", process=self.victim.process))
+    async def inject(self, supervisor: Supervisor) -> Evidence:
+        await supervisor.hold("paused", self.victim.node, self.victim.process)
+        return await _unless_down(supervisor.signal(self.victim.node, "pause", process=self.victim.process))
 
-    async def undo(self, cluster: Cluster) -> Evidence:
-        return await cluster.release("paused", self.victim.node, self.victim.process)
+    async def undo(self, supervisor: Supervisor) -> Evidence:
+        return await supervisor.release("paused", self.victim.node, self.victim.process)
 
 
 class StopAction(_VictimAction):
     """An orderly stop, like ``systemctl stop``, moving the manifest of a static Pod away, or ``poweroff``."""
 
-    async def inject(self, cluster: Cluster) -> Evidence:
+    async def inject(self, supervisor: Supervisor) -> Evidence:
         node, process = self.victim.node, self.victim.process
-        await cluster.hold("down", node, process)
-        return await _unless_down(cluster.shut_down(node, process=process, grace_s=_STOP_GRACE_S))
+        await supervisor.hold("down", node, process)
+        return await _unless_down(supervisor.shut_down(node, process=process, grace_s=_STOP_GRACE_S))
 
-    async def undo(self, cluster: Cluster) -> Evidence:
+    async def undo(self, supervisor: Supervisor) -> Evidence:
         node, process = self.victim.node, self.victim.process
-        released = await cluster.release("down", node, process)
-        return released if process is None else await _wait_running(cluster, node, process)
+        released = await supervisor.release("down", node, process)
+        return released if process is None else await _wait_running(supervisor, node, process)
 
 
 class RestartAction(_VictimAction):
     """An orderly restart, as in a rolling upgrade: SIGTERM, wait for the exit, start again."""
 
-    async def inject(self, cluster: Cluster) -> Evidence:
+    async def inject(self, supervisor: Supervisor) -> Evidence:
         node, process = self.victim.node, self.victim.process
         if process is not None:
-            exited = await _end_once(cluster, self.victim, cluster.shut_down(node, process=process))
-            return {**exited, **await _wait_running(cluster, node, process)}
-        await cluster.hold("down", node, None)
+            exited = await _end_once(supervisor, self.victim, supervisor.shut_down(node, process=process))
+            return {**exited, **await _wait_running(supervisor, node, process)}
+        await supervisor.hold("down", node, None)
         try:
-            exited = await _unless_down(cluster.shut_down(node))
+            exited = await _unless_down(supervisor.shut_down(node))
         finally:
-            booted = await cluster.release("down", node, None)
+            booted = await supervisor.release("down", node, None)
         return {**exited, **booted}
 
-    async def undo(self, cluster: Cluster) -> Evidence:  # noqa: ARG002  (see Action)
+    async def undo(self, supervisor: Supervisor) -> Evidence:  # noqa: ARG002  (see Action)
         raise AssertionError(f"a restart of {self.victim} has nothing to undo")
 
 
@@ -155,24 +155,24 @@ async def _unless_down(signalled: Awaitable[Evidence]) -> Evidence:
         return _ALREADY_DOWN
 
 
-async def _end_once(cluster: Cluster, victim: Victim, signalled: Awaitable[Evidence]) -> Evidence:
+async def _end_once(supervisor: Supervisor, victim: Victim, signalled: Awaitable[Evidence]) -> Evidence:
     """Return the evidence of a signal without a hold. Raises LookupError if the victim is down and free to start."""
     try:
         return await signalled
     except LookupError:
-        if not cluster.is_held(victim.node, victim.process):
+        if not supervisor.is_held(victim.node, victim.process):
             raise
         return _ALREADY_DOWN
 
 
-async def _wait_running(cluster: Cluster, node: str, process: str) -> Evidence:
+async def _wait_running(supervisor: Supervisor, node: str, process: str) -> Evidence:
     """Wait until a process runs again, unless another fault prevents that. Raises NotAttestedError."""
-    limit_s = 2 * cluster.plan.topology.timings.container_backoff_max + _START_S
+    limit_s = 2 * supervisor.backoff_max_s + _START_S
     with trio.move_on_after(limit_s):
         while True:
             with trio.move_on_after(_HOLD_POLL_S):
-                return {"running": {process: (await cluster.world.wait_started(node, process)).pid}}
-            if cluster.is_held(node, process):
+                return {"running": {process: (await supervisor.world.wait_started(node, process)).pid}}
+            if supervisor.is_held(node, process):
                 return {"still": "held by another fault"}
     raise NotAttestedError(f"{process} on {node} did not run again within {limit_s:g} s")
 
@@ -189,10 +189,10 @@ class ResetAction:
     def disables(self, core: Collection[str], members: Collection[str]) -> bool:  # noqa: ARG002  (see Action)
         return any(source in core and destination in core for source, destination in self.links)
 
-    async def inject(self, cluster: Cluster) -> Evidence:
-        return await cluster.world.reset(self.links)
+    async def inject(self, supervisor: Supervisor) -> Evidence:
+        return await supervisor.world.reset(self.links)
 
-    async def undo(self, cluster: Cluster) -> Evidence:  # noqa: ARG002  (see Action)
+    async def undo(self, supervisor: Supervisor) -> Evidence:  # noqa: ARG002  (see Action)
         raise AssertionError("a reset has nothing to undo")
 
 
@@ -236,11 +236,11 @@ class DisturbanceAction:
             return len(outbound) > 1 or len(inbound) > 1
         return True in outbound | inbound  # refused connections matter only where none was open before
 
-    async def inject(self, cluster: Cluster) -> Evidence:
-        return await cluster.world.impose(self.disturbance)
+    async def inject(self, supervisor: Supervisor) -> Evidence:
+        return await supervisor.world.impose(self.disturbance)
 
-    async def undo(self, cluster: Cluster) -> Evidence:
-        return await cluster.world.lift(self.disturbance)
+    async def undo(self, supervisor: Supervisor) -> Evidence:
+        return await supervisor.world.lift(self.disturbance)
 
 
 def cut_links(actions: Iterable[Action]) -> list[Link]:

@@ -22,12 +22,11 @@ import trio
 from ha.chaos.actions import Action, cut_links
 from ha.chaos.faults import ACTIONS, Occurrence
 from ha.chaos.targets import Victim, resolve
-from ha.cluster.cluster import Cluster
-from ha.cluster.view import NoLeaderSeenError, View
 from ha.history import Event, FaultEvent, ProcessRestart
 from ha.spec import Fault, LogLine, MomentName, Target
 from ha.spec.durations import format_duration
 from ha.spec.faults import INSTANT, MOMENTS, is_crash
+from ha.system import NoLeaderSeenError, Selection, Supervisor
 from ha.world import Evidence, Link, NotAttestedError, Random
 
 _LIMIT_S = 30.0
@@ -58,14 +57,14 @@ class Injector:
 
     def __init__(
         self,
-        cluster: Cluster,
-        view: View,
+        cluster: Supervisor,
+        view: Selection,
         random: Random,
         *,
         emit: Callable[[Event], None],
         now_s: Callable[[], float],
     ) -> None:
-        self._cluster = cluster
+        self._supervisor = cluster
         self._view = view
         self._random = random
         self._emit = emit
@@ -130,12 +129,13 @@ class Injector:
 
     async def _watch_restart(self, active: _Active, victim: Victim) -> None:
         assert victim.process is not None
-        await self._cluster.world.wait_started(victim.node, victim.process)
+        await self._supervisor.world.wait_started(victim.node, victim.process)
         self._record_restart(active, victim)
 
     def _record_restart(self, active: _Active, victim: Victim) -> None:
         if (killed_s := active.crashed.pop(victim, None)) is not None:
-            by = "init system" if victim.process == self._cluster.plan.nodes[victim.node].process else "kubelet"
+            first = self._supervisor.nodes[victim.node].process
+            by = "init system" if victim.process == first else first
             now_s = self._now_s()
             self._emit(
                 ProcessRestart(at_s=now_s, index=active.index, process=str(victim), after_s=now_s - killed_s, by=by)
@@ -145,7 +145,7 @@ class Injector:
         """Wait for the moment of a fault, and return evidence. If the load ends first, record the fault as missed."""
         line = when if isinstance(when, LogLine) else MOMENTS[when]
         try:
-            return {"moment": await self._cluster.world.wait_log(line.process, line.log)}
+            return {"moment": await self._supervisor.world.wait_log(line.process, line.log)}
         except trio.Cancelled:
             missed = f"the trigger did not fire: no {line.process} logged '{line.log}' before the load ended"
             self._record(self._now_s(), self._begin(fault), "inject", {}, missed)
@@ -161,7 +161,7 @@ class Injector:
         unresolved = self._begin(fault)
         begun_s = self._now_s()
         try:
-            victims = await resolve(fault.target, self._cluster.plan, self._view, random)
+            victims = await resolve(fault.target, self._supervisor, self._view, random)
             others = await self._other_ends(fault, victims, random)
         except NoLeaderSeenError as error:
             self._record(begun_s, unresolved, "inject", {}, str(error))
@@ -183,8 +183,8 @@ class Injector:
         """Return the nodes at the other end of the victims' links. Raises NoLeaderSeenError."""
         hit = {victim.node for victim in victims}
         if fault.source is None:
-            return [node for node in self._cluster.plan.nodes if node not in hit]
-        found = await resolve(fault.source, self._cluster.plan, self._view, random, exclude=hit)
+            return [node for node in self._supervisor.nodes if node not in hit]
+        found = await resolve(fault.source, self._supervisor, self._view, random, exclude=hit)
         return [victim.node for victim in found]
 
     async def heal(self, core: Collection[str]) -> None:
@@ -192,7 +192,7 @@ class Injector:
 
         Call it when no new fault is due: from the `afterwards` of `run`.
         """
-        members = self._cluster.plan.members
+        members = self._view.voters
         for active in reversed(self._active.copy()):
             disabling = [action for action in active.actions if action.disables(core, members)]
             if disabling:
@@ -242,7 +242,7 @@ class Injector:
 
         async def one(action: Action) -> None:
             try:
-                seen = await (action.inject if what == "inject" else action.undo)(self._cluster)
+                seen = await (action.inject if what == "inject" else action.undo)(self._supervisor)
             except (LookupError, ValueError, OSError, NotAttestedError) as error:
                 errors.append(f"{action}: {error}")
                 return

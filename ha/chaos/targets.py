@@ -6,10 +6,9 @@ from collections.abc import Collection
 
 import msgspec
 
-from ha.cluster.plan import Plan
-from ha.cluster.view import View
 from ha.spec import Target
-from ha.spec.targets import Targets, count_taken
+from ha.spec.targets import count_taken
+from ha.system import Selection, Supervisor
 from ha.world import Random
 
 
@@ -24,17 +23,13 @@ class Victim(msgspec.Struct, frozen=True, order=True):
 
 
 async def resolve(
-    target: Target, plan: Plan, view: View, random: Random, *, exclude: Collection[str] = ()
+    target: Target, plan: Supervisor, view: Selection, random: Random, *, exclude: Collection[str] = ()
 ) -> list[Victim]:
-    """Return the victims, sorted. `exclude`: nodes that are not selected.
+    """Return the victims, sorted. `plan`: only its `nodes` are read. `exclude`: nodes that are not selected.
 
     Raises NoLeaderSeenError if the target is a leader and there is none.
     """
-
-    async def find_leader(component: str) -> str:
-        return await (view.etcd_leader() if component == "etcd" else view.lease_leader(component))
-
-    candidates = [node for node in await Targets(plan.nodes).select(target.select, find_leader) if node not in exclude]
+    candidates = [node for node in await view.select(target.select) if node not in exclude]
     if target.component is not None:
         candidates = [node for node in candidates if target.component in plan.nodes[node].components]
     chosen = random.sample(candidates, count_taken(target, len(candidates)))

@@ -16,11 +16,12 @@ import msgspec
 
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import KeeperArguments, LocalCluster, local_cluster
-from ha.cluster.cluster import NotReadyError
-from ha.cluster.keep import ServePage, keep
+from ha.cluster.cluster import PROGRAMS
+from ha.cluster.keep import ServePage, serve_cluster
 from ha.experiment import worlds
 from ha.spec import Topology
 from ha.spec.load import load_topology
+from ha.system import NotReadyError
 from ha.world.real import daemon
 from ha.world.real.external_programs import locate_programs
 from ha.world.real.zygote.process import ZygoteProcess
@@ -57,10 +58,10 @@ def _load_page() -> ServePage:
 def _keep(shape: Topology, cluster: LocalCluster) -> int:
     pid, started = daemon.identity()
     work = partial(
-        keep,
+        serve_cluster,
         shape,
         cluster.name,
-        open_world=partial(worlds.real, zygote=ZygoteProcess.fork(cluster.directory)),
+        open_world=partial(worlds.real, PROGRAMS, zygote=ZygoteProcess.fork(cluster.directory)),
         directory=cluster.directory,
         seed=randbelow(2**31),
         pid=pid,

@@ -32,6 +32,7 @@ from ha.cli.notes import scaling_note
 from ha.cli.parser import add_fault_arguments
 from ha.cli.replay_kubectl import run_kubectl
 from ha.cli.replay_raft import raft_logs
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import HungError, run_scenario
 from ha.experiment.steering import Steering
 from ha.live.observations import Observations
@@ -81,7 +82,7 @@ def replay(arguments: argparse.Namespace) -> int:
 
 def _simulate(spec: Scenario, seed: int, session: _Session) -> int:
     try:
-        run, _ = run_scenario(spec, seed=seed, listener=session.seen, inspect=session.begin)
+        run, _ = run_scenario(KUBERNETES, spec, seed=seed, listener=session.seen, inspect=session.begin)
     except (EscapeError, HungError) as error:
         raise CommandError(str(error), errors.INCONCLUSIVE) from error
     except (KeyboardInterrupt, BaseExceptionGroup) as error:

@@ -19,7 +19,7 @@ from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, is_interrupt, run_interruptible
 from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
-from ha.cluster.cluster import NotReadyError
+from ha.cluster.system import KUBERNETES
 from ha.experiment import processes
 from ha.experiment.recording import Listener
 from ha.experiment.simulation import HungError, run_scenario
@@ -29,6 +29,7 @@ from ha.live.watched_run import watch
 from ha.report.directory import write
 from ha.report.progress import Progress, SimulationProgress
 from ha.spec import Scenario
+from ha.system import NotReadyError
 from ha.workload import NotSetUpError
 from ha.world.real.zygote.client import WorldLostError
 from ha.world.real.zygote.process import LeftoverError
@@ -63,7 +64,7 @@ def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_wat
                 if is_watched:
                     listener = await nursery.start(watch, spec, directory, progress, _show_address)
                 done = await processes.run_scenario(
-                    spec, seed=seed, directory=directory, listener=listener, repeat=repeat
+                    KUBERNETES, spec, seed=seed, directory=directory, listener=listener, repeat=repeat
                 )
                 nursery.cancel_scope.cancel()
         return done
@@ -88,7 +89,7 @@ def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> R
     """
     try:
         with SimulationProgress(progress_console(), load_s=spec.experiment.duration_s) as progress:
-            done, _ = run_scenario(spec, seed=seed, directory=directory, listener=progress, repeat=repeat)
+            done, _ = run_scenario(KUBERNETES, spec, seed=seed, directory=directory, listener=progress, repeat=repeat)
     except (EscapeError, HungError) as error:
         message = f"{error}\n    this is not a verdict on the claim; logs: {directory / 'logs'}"
         raise CommandError(message, errors.INCONCLUSIVE) from error

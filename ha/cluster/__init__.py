@@ -1,10 +1,14 @@
-"""Turns a topology into a running cluster in a `ha.world.World`, as kubeadm does on machines.
+"""Kubernetes as a system under test: turns a topology into a running cluster, as kubeadm does on machines.
 
+system, cluster          the `System` and the `Running` of `ha.system`
 plan, manifests, ports   nodes, addresses, static pods, configurations: pure
 engines                  the programs that play each part, embedded or real
-cluster                  boots the nodes, waits until they are ready, switches them off
 view                     queries the running components, for example for the current leader
-observer                 watches a cluster from outside and records every change as an event
+observer, pod_runs       watch a cluster from outside and record every change as an event
+workloads                the clients
+final, invariants        the inspection after recovery, and the checkers
+monitors, hiccups, small_buffers   the `internals` of a simulation
+keep, cluster_state      ``ha up``: a cluster that keeps running
 kubeconfig, prometheus   the configuration files for kubectl and Prometheus
 """
 
@@ -13,9 +17,10 @@ from ha.aliases import aliases
 __getattr__ = aliases(  # on demand: the plan imports every component, which takes long
     __name__,
     {
-        "ha.cluster.cluster": ["Cluster", "NotReadyError"],
+        "ha.cluster.cluster": ["Cluster"],
         "ha.cluster.observer": ["Observer"],
-        "ha.cluster.plan": ["NodePlan", "Plan"],
-        "ha.cluster.view": ["NoLeaderSeenError", "View"],
+        "ha.cluster.plan": ["Plan"],
+        "ha.cluster.view": ["View"],
+        "ha.system": ["NodePlan", "NoLeaderSeenError", "NotReadyError"],
     },
 )

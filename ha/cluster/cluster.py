@@ -1,42 +1,44 @@
-"""A cluster in a world: boots its nodes, waits until they are ready, and switches them off.
+"""A Kubernetes cluster in a world: the `ha.system.Running` of Kubernetes.
 
-It also acts as the init system of each node: it starts the first process (the kubelet or the load balancer) and
-restarts it when it exits, as systemd does for kubeadm (``Restart=always``). The kubelet starts everything else. A node
-that was switched off stays off until it is booted.
-
-Faults keep processes paused or down with `hold` and `release`. All faults of a cluster share these holds
-(`ha.world.holds`), so the end of one fault does not end another.
+The first process of a node is the kubelet or the load balancer. As with kubeadm, the kubelet starts everything else.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from contextlib import aclosing, suppress
-from math import inf
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import aclosing
 
 import trio
 
-from ha.cluster.plan import Plan
-from ha.cluster.view import is_api_server_ready, member_status
+from ha.cluster.certificates import issue_certificates
+from ha.cluster.final import Inspection
+from ha.cluster.observer import Observer
+from ha.cluster.plan import PROGRAMS as PLANNED_PROGRAMS
+from ha.cluster.plan import Plan, plan
+from ha.cluster.pod_runs import PodRuns
+from ha.cluster.view import View, is_api_server_ready, member_status
+from ha.cluster.workloads import drivers
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import EtcdError
+from ha.history import BackendChange, Event, Operation, ReadyChange
 from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.conditions import condition_status
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, NODE, Object
 from ha.kube.taints import UNINITIALIZED, has_taint
-from ha.world import Evidence, HoldKind, Holds, Host, NotAttestedError, ProcessInfo, Signal, World
+from ha.spec import Experiment, Topology
+from ha.spec.faults import FAULT_KINDS
+from ha.spec.rules import hits_member_links
+from ha.system import EventLog, Supervisor, poll_ready
+from ha.workload import Context, Driver
+from ha.world import Credentials, Host, World
 
-_POLL_MIN_S = 0.02
-_POLL_MAX_S = 0.5
-_POLL_SHARE = 0.05
-"""The poll interval is this share of the time waited so far."""
+PROGRAMS: Sequence[str] = sorted({*PLANNED_PROGRAMS, "ha.node.container:serve"})
+"""Every program that a cluster may run."""
+_CHECKS = 10
+"""Health checks that a load balancer may need to eject a server."""
 _PROBE_KEY = b"ha-ready"
-
-
-class NotReadyError(Exception):
-    """The cluster was not ready in time. The message lists what was missing."""
 
 
 class _Clients:
@@ -64,126 +66,71 @@ class _Clients:
             await self.endpoint.aclose()
 
 
-class Cluster:
-    """Boots and stops the nodes of a plan. `supervise` must run as long as the cluster does."""
+class Cluster(Supervisor):
+    """The nodes of a plan. See `ha.system.Running` for the methods."""
 
     def __init__(self, world: World, plan: Plan) -> None:
-        self.world = world
+        timings = plan.topology.timings
+        super().__init__(
+            world, plan.nodes, backoff_s=timings.container_backoff, backoff_max_s=timings.container_backoff_max
+        )
         self.plan = plan
-        self._off = set(plan.nodes)
-        self._holds = dict.fromkeys(plan.nodes, Holds())
+        self.supervisor: Supervisor = self
+        self.credentials: Mapping[int, Credentials] = plan.certificates.admin
+        self.ready_limit_s = 60.0
         self._without_proxy = plan.kubernetes_nodes
         """The nodes on which kube-proxy has not been seen yet."""
 
-    async def boot(self, node: str) -> ProcessInfo:
-        """Switch a node on. Returns its first process."""
-        spec = self.plan.nodes[node]
-        process = await self.world.boot(node, spec.process, spec.program, spec.config)
-        if not self._holds[node].keep("down", None):  # else a fault has switched it off meanwhile
-            self._off.discard(node)
-        return process
+    @classmethod
+    def deploy(cls, world: World, topology: Topology, name: str, experiments: Sequence[Experiment] | None) -> Cluster:
+        """See `ha.system.System`."""
+        planned = plan(
+            topology,
+            {node: world.address(node) for node in topology.node_roles},
+            cluster_token=f"ha-{name}",
+            certificates=issue_certificates(world, topology),
+            member_link_faults=experiments is None or any(hits_member_links(topology, one) for one in experiments),
+            disk_faults=experiments is None
+            or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults),
+        )
+        return cls(world, planned)
 
-    async def boot_all(self) -> None:
-        """Boot all nodes concurrently."""
+    def view(self, host: Host) -> View:
+        return View(host, self.plan)
+
+    def driver(self, context: Context) -> Driver:
+        pod_nodes = [self.nodes[node].address for node in self.plan.pod_nodes]
+        return drivers.driver(self.plan.endpoint, self.plan.members, pod_nodes, context)
+
+    async def observe(self, host: Host, log: EventLog, poll_s: float) -> None:
         async with trio.open_nursery() as nursery:
-            for node in self.plan.nodes:
-                nursery.start_soon(self.boot, node)
+            runs = PodRuns(self.world, self.plan, nursery, emit=log.event, now_s=log.now_s)
+            await Observer(host, self.plan, emit=runs.observe, now_s=log.now_s, poll_s=poll_s).run()
 
-    async def power_off(self, node: str) -> Evidence:
-        """Kill all processes of a node at once, as a power failure does."""
-        self._off.add(node)
-        return await self.world.signal(node, "kill")
+    async def inspect(self, host: Host, log: EventLog, experiment: Experiment, reads: Sequence[Operation]) -> None:
+        inspection = Inspection(host, self.world, self.plan, emit=log.event, now_s=log.now_s)
+        await inspection.run(reads)
+        if any(workload.type == "churn" for workload in experiment.workloads):
+            await inspection.endpoints("churn")
 
-    async def shut_down(self, node: str, *, process: str | None = None, grace_s: float = inf) -> Evidence:
-        """Terminate all processes of a node, or one. Raises LookupError when none is running.
+    async def probe_core(self, host: Host, log: EventLog, core: Collection[str]) -> tuple[list[str], bool]:
+        """Check the members and API servers of the core, and a new connection to the endpoint.
 
-        Kills those that do not exit within `grace_s` or the limit of `World.signal`. Kills paused ones at once, because
-        they cannot handle SIGTERM.
+        The load balancer must also eject all servers that are not ready. Clients would not notice a dead one, because
+        they keep connections that work.
         """
-        if process is None:
-            self._off.add(node)  # first, so that the kubelet is not restarted
-        running = await self._pids(node, process)
-        if not running:
-            raise LookupError(f"no process {process!r} runs on {node}" if process else f"no process runs on {node}")
-        killed = [name for name in running if self._holds[node].keep("paused", name)]
-        await self._kill(node, killed)
-        if len(killed) < len(running):
-            with trio.move_on_after(grace_s), suppress(NotAttestedError, LookupError):  # the process table decides
-                await self.world.signal(node, "terminate", process=process)
-        left = [name for name, pid in (await self._pids(node, process)).items() if not process or pid == running[name]]
-        await self._kill(node, left)
-        return {"signal": "SIGKILL" if killed or left else "SIGTERM", "exited": running}
-
-    async def _pids(self, node: str, process: str | None) -> dict[str, int]:
-        return {info.name: info.pid for info in await self.world.processes(node) if process in (None, info.name)}
-
-    async def _kill(self, node: str, processes: Collection[str]) -> None:
-        for process in processes:
-            with suppress(LookupError):  # it has exited meanwhile
-                await self.world.signal(node, "kill", process=process)
-
-    async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
-        """Signal one process of a node, or all of them. See `World.signal`."""
-        return await self.world.signal(node, signal, process=process)
-
-    async def supervise(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Restart the first process of a node when it exits, after the configured back-off."""
-        exits = self.world.exits()
-        task_status.started()
-        async with trio.open_nursery() as nursery:
-            async for node, exited in exits:
-                if node in self.plan.nodes and exited.name == self.plan.nodes[node].process and node not in self._off:
-                    nursery.start_soon(self._restart, node)
-
-    async def _restart(self, node: str) -> None:
-        spec = self.plan.nodes[node]
-        await trio.sleep(self.plan.topology.timings.container_backoff)
-        running = {process.name for process in await self.world.processes(node)}
-        if node not in self._off and spec.process not in running:
-            with suppress(ValueError):  # a fault keeps it down, or another boot has started it meanwhile
-                await self.world.boot(node, spec.process, spec.program, spec.config)
-
-    # --- holds
-
-    async def hold(self, kind: HoldKind, node: str, process: str | None) -> None:
-        """Place a hold on a process, or with None on a node. The caller then signals the processes that run."""
-        self._holds[node] = self._holds[node].added(kind, process)
-        await self.world.set_holds(node, self._holds[node])
-
-    async def release(self, kind: HoldKind, node: str, process: str | None) -> Evidence:
-        """Release one hold. Resume or boot what no other hold covers. The kubelet starts its containers itself."""
-        self._holds[node] = self._holds[node].released(kind, process)
-        await self.world.set_holds(node, self._holds[node])
-        if self._holds[node].keep(kind, process):
-            return {"still": f"{kind} by another fault"}
-        if kind == "paused":
-            try:
-                return await self.world.signal(node, "resume", process=process)
-            except LookupError:
-                return {"still": "down"}
-        return await self._start_first(node) if process in (None, self.plan.nodes[node].process) else {}
-
-    async def _start_first(self, node: str) -> Evidence:
-        """Start the first process of a node, unless it runs or is held down."""
-        name = self.plan.nodes[node].process
-        try:
-            started = await self.boot(node)
-        except ValueError:
-            if self._holds[node].keep("down", name):
-                return {"still": "down by another fault"}
-            running = await self._pids(node, name)
-            if not running:
-                raise
-            self._off.discard(node)
-            return {"booted": running}
-        return {"booted": {started.name: started.pid}}
-
-    def is_held(self, node: str, process: str | None) -> bool:
-        """Report whether a hold keeps a process from starting to run: its own, or one on the kubelet that starts it."""
-        names = (process, self.plan.nodes[node].process)
-        return any(self._holds[node].keep(kind, name) for kind in ("paused", "down") for name in names)
-
-    # --- readiness
+        timings = self.plan.topology.timings
+        problems = [
+            *await self.unready(host, core),
+            *await _connection_problems(self.plan, host, timings.client_timeout),
+        ]
+        stale = _stale_backends(log.events)
+        problems += [
+            f"the load balancer still uses {node}, which is not ready since {since_s:.1f} s"
+            for node, since_s in stale.items()
+            if log.now_s() - since_s > _CHECKS * timings.load_balancer_check + 2 * timings.client_timeout
+        ]
+        return problems, not stale
 
     async def wait_ready(
         self, host: Host, *, timeout_s: float, on_wait: Callable[[str], None] = lambda _missing: None
@@ -197,15 +144,8 @@ class Cluster:
         The API servers also work while one member of an external etcd is down, so each member is queried directly.
         Nodes stay Ready for their grace period after the store fails, so only a write shows that it works.
         """
-        problems, started_s = ["the cluster did not respond at all"], trio.current_time()
         async with aclosing(_Clients(host, self.plan)) as clients:
-            with trio.move_on_after(timeout_s):
-                while problems := await self._problems(host, clients):
-                    on_wait(problems[0])
-                    waited_s = trio.current_time() - started_s
-                    await trio.sleep(min(max(_POLL_MIN_S, waited_s * _POLL_SHARE), _POLL_MAX_S))
-                return
-        raise NotReadyError(f"not ready after {timeout_s:g} s: " + "; ".join(problems))
+            await poll_ready(lambda: self._problems(host, clients), timeout_s, on_wait)
 
     async def unready(self, host: Host, nodes: Collection[str]) -> list[str]:
         """Describe the etcd members and API servers on these nodes that are not ready."""
@@ -273,3 +213,31 @@ async def _member_problem(client: Client) -> str:
     if status.leader_id in ("", "0"):
         return "has no leader"
     return "is a learner" if status.is_learner else ""
+
+
+async def _connection_problems(plan: Plan, host: Host, timeout_s: float) -> list[str]:
+    """Try a new connection to the endpoint."""
+    if plan.endpoint is None:
+        return []
+    client = Client(host.net, plan.endpoint)
+    try:
+        response = await client.request("GET", "/readyz", timeout_s=timeout_s)
+    except HttpError as error:
+        return [f"a new connection to the endpoint fails: {error}"]
+    finally:
+        await client.aclose()
+    return [] if response.status == 200 else ["a new connection to the endpoint reaches a server that is not ready"]
+
+
+def _stale_backends(events: Sequence[Event]) -> dict[str, float]:
+    """Return the unready API servers that the load balancer still uses, and since when they are not ready."""
+    unready: dict[str, float] = {}
+    up: dict[str, bool] = {}
+    for event in events:
+        if isinstance(event, BackendChange):
+            up[event.backend] = event.up
+        elif isinstance(event, ReadyChange) and event.ready:
+            unready.pop(event.node, None)
+        elif isinstance(event, ReadyChange):
+            unready.setdefault(event.node, event.at_s)
+    return {node: since_s for node, since_s in unready.items() if up.get(node)}

@@ -20,6 +20,7 @@ from ha.history.result import NodeRecord
 from ha.node import kubelet
 from ha.spec import Role, Topology
 from ha.spec.engines import engine_of, real_engines
+from ha.system import NodePlan
 from ha.system.engine import Engine
 from ha.world import Address
 
@@ -32,18 +33,6 @@ PROGRAMS = {KUBELET, manifests.PROXY, *manifests.POD_IMAGES.values(), *STATIC_PO
 )
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _EXCLUDE_FROM_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
-
-
-class NodePlan(msgspec.Struct, frozen=True, kw_only=True):
-    """One node: its first process, and the components that will run on it."""
-
-    name: str
-    role: Role
-    address: str
-    process: str
-    program: str
-    config: bytes
-    components: list[str]
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
@@ -106,10 +95,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
     def records(self) -> list[NodeRecord]:
         """The nodes in the form that results and the state of a kept cluster contain."""
-        return [
-            NodeRecord(name=node.name, role=node.role, address=node.address, components=node.components)
-            for node in self.nodes.values()
-        ]
+        return [node.record() for node in self.nodes.values()]
 
 
 def plan(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
@@ -15,6 +15,8 @@ from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import LEASE
+from ha.spec.targets import Targets
+from ha.system import NoLeaderSeenError
 from ha.world import Address, Host
 
 if TYPE_CHECKING:  # the plan imports every component, which `ha status` does not need
@@ -24,10 +26,6 @@ LEADER_ELECTIONS = ("kube-scheduler", "kube-controller-manager", "cloud-controll
 """The components with leader election. Each is also the name of a Lease in kube-system."""
 
 _T = TypeVar("_T")
-
-
-class NoLeaderSeenError(Exception):
-    """No leader was found in time."""
 
 
 class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -134,6 +132,7 @@ class View:
     def __init__(self, host: Host, plan: Plan, *, timeout_s: float = 1.0) -> None:
         self._host = host
         self._plan = plan
+        self.voters: Collection[str] = plan.members
         self._timeout_s = timeout_s
         self._members = {node: Client(host.net, address) for node, address in plan.members.items()}
         self._store = EtcdClient(host.net, list(plan.members.values()), timeout_s=timeout_s)
@@ -142,6 +141,12 @@ class View:
         for client in self._members.values():
             await client.aclose()
         await self._store.aclose()
+
+    async def select(self, select: str) -> list[str]:
+        """See `ha.system.Selection`."""
+        return await Targets(self._plan.nodes).select(
+            select, lambda component: self.etcd_leader() if component == "etcd" else self.lease_leader(component)
+        )
 
     async def statuses(self) -> dict[str, MemberStatus | None]:
         """The status of every member, by node."""

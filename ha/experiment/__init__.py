@@ -1,11 +1,10 @@
-"""Runs a scenario and computes its `Result`. Only this package combines worlds, clusters, faults, clients and checkers.
+"""Runs a scenario on a `ha.system.System`, and computes its `Result`. The caller chooses the system.
 
-run         runs a scenario in any world: `execute`
-recording   the record of a run
-liveness    the phase in which only a core of nodes is healed
-final       the inspection of the cluster after recovery
-judge       computes the result, with the `invariants` of every run
-simulation  runs a scenario in virtual time: `run_scenario`
-worlds      opens the real world (`programs` finds the real etcd and HAProxy)
-keep        `ha up`: a cluster that keeps running (`cluster_state`), and takes faults from `ha chaos` (`manual_faults`)
+run            the phases of a run, in any world: `execute`
+recording      the record of a run
+liveness       the phase in which only a core of nodes is healed
+judge          computes the result, with the checkers of the system
+processes      runs a scenario in the real world, which `worlds` opens
+simulation     runs it in virtual time; `steering` pauses it, `branching` forks it
+manual_faults  the faults of ``ha chaos`` and the live view
 """

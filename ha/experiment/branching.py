@@ -22,11 +22,11 @@ from typing import NamedTuple, NoReturn, cast
 
 import msgspec
 
-from ha.cluster.monitors import RareState
 from ha.experiment.simulation import run_scenario
 from ha.experiment.steering import Course, Pause, stages
 from ha.history.result import Run
 from ha.spec import Scenario
+from ha.system import System
 from ha.world.real.lifeline import die_with_parent
 from ha.world.sim import fork
 
@@ -36,14 +36,15 @@ PROCESSES_MAX = 12
 
 class _Waiting(NamedTuple):
     at_s: float
-    past: bytes
+    prefix: bytes
 
 
 class BranchingSimulator:
     """Simulates one scenario at a time. Raises what `run_scenario` raises, and ChildProcessError if a fork dies."""
 
-    def __init__(self, *, limit_s: float = 0.0) -> None:
+    def __init__(self, system: System, *, limit_s: float = 0.0) -> None:
         """`limit_s`: the CPU time after which a fork is killed. 0: no limit."""
+        self._system = system
         self._limit_s = limit_s
         self._chain: list[_Waiting] = []
         self._first: tuple[int, Connection] | None = None
@@ -59,13 +60,13 @@ class BranchingSimulator:
         """
         if not self._chain and not self._limit_s and (not self._is_warm or active_count() > 1):
             self._is_warm = True
-            return run_scenario(scenario, seed=seed)[0]
+            return run_scenario(self._system, scenario, seed=seed)[0]
         run = self._follow(Course(scenario), seed)
         assert isinstance(run, Run), "a course without until_s never pauses"
         return run
 
     def pause(
-        self, scenario: Scenario, *, seed: int, at_s: float, rare_states: Collection[RareState] = (), keep: bool = True
+        self, scenario: Scenario, *, seed: int, at_s: float, rare_states: Collection[str] = (), keep: bool = True
     ) -> Pause | Run:
         """Simulate a scenario with branches until `at_s`, or until it reaches one of `rare_states`.
 
@@ -86,15 +87,15 @@ class BranchingSimulator:
 
     def _follow(self, course: Course, seed: int, *, keep: bool = True) -> Pause | Run:
         scenario = course.scenario
-        if not self._chain or self._chain[0].past != _past(scenario, seed, 0.0):
+        if not self._chain or self._chain[0].prefix != _prefix(scenario, seed, 0.0):
             self._boot(scenario, seed)
             if isinstance(never_up := self._receive(scenario, seed), Run):
                 return never_up
         assert self._first is not None, "_boot has started the first process"
         end_s = min(course.until_s, scenario.experiment.duration_s)
         while True:
-            at_s, past = self._chain[-1]
-            if len(self._chain) < PROCESSES_MAX and at_s <= end_s and past == _past(scenario, seed, at_s):
+            at_s, prefix = self._chain[-1]
+            if len(self._chain) < PROCESSES_MAX and at_s <= end_s and prefix == _prefix(scenario, seed, at_s):
                 break
             self._chain.pop()
             self._first[1].send(None)
@@ -114,7 +115,7 @@ class BranchingSimulator:
         pid = os.fork()
         if pid == 0:
             ours.close()
-            _simulate(scenario, seed, theirs, parent, self._limit_s)
+            _simulate(self._system, scenario, seed, theirs, parent, self._limit_s)
         theirs.close()
         self._first = pid, ours
 
@@ -128,11 +129,11 @@ class BranchingSimulator:
         if isinstance(reply, Exception):
             raise reply
         if isinstance(reply, Pause):
-            self._chain.append(_Waiting(reply.at_s, _past(scenario, seed, reply.at_s)))
+            self._chain.append(_Waiting(reply.at_s, _prefix(scenario, seed, reply.at_s)))
         return reply
 
 
-def _past(scenario: Scenario, seed: int, at_s: float) -> bytes:
+def _prefix(scenario: Scenario, seed: int, at_s: float) -> bytes:
     """Return everything that affects a simulation before this time, counted from the start of the load."""
     experiment = scenario.experiment
     begun = [stage for stage in stages(scenario) if stage.at_s < at_s]
@@ -142,7 +143,9 @@ def _past(scenario: Scenario, seed: int, at_s: float) -> bytes:
     return msgspec.json.encode((seed, scenario.mutant, scenario.topology, settings, is_steered, begun, times_s))
 
 
-def _simulate(scenario: Scenario, seed: int, connection: Connection, parent: int, limit_s: float) -> NoReturn:
+def _simulate(
+    system: System, scenario: Scenario, seed: int, connection: Connection, parent: int, limit_s: float
+) -> NoReturn:
     """Run the first process of the chain. All later processes are forked inside this call."""
 
     def wait_course(pause: Pause) -> Course:
@@ -169,7 +172,7 @@ def _simulate(scenario: Scenario, seed: int, connection: Connection, parent: int
         die_with_parent(parent)
         gc.freeze()  # garbage collection would otherwise copy the pages that forks share
         try:
-            connection.send(run_scenario(scenario, seed=seed, on_pause=wait_course)[0])
+            connection.send(run_scenario(system, scenario, seed=seed, on_pause=wait_course)[0])
         except Exception as error:  # noqa: BLE001  (the simulator raises it)
             error.add_note(traceback.format_exc())
             connection.send(error)

@@ -12,26 +12,28 @@ from ha.check import (
     claims,
     degradation,
     durability,
+    exits,
     linearizability,
     recovery,
     store_durability,
     summary,
     verdict,
 )
+from ha.check.checker import RecordedRun, check
 from ha.check.durability import LostWrite
 from ha.check.linearizability import Linearizability, counterexample
 from ha.check.load import idle_workloads, overload, unsent
 from ha.check.store_facts import Facts
 from ha.check.violation import Violation
-from ha.cluster.invariants import invariants
 from ha.experiment.environment import machine, versions
 from ha.experiment.recording import Recording
-from ha.experiment.run import Observed, Underway
+from ha.experiment.run import ActiveRun, Observed
 from ha.history import AVAILABILITY_ONLY, ComponentExit, Event, FaultEvent, Operation, ProcessRestart
 from ha.history.columns import Columns
 from ha.history.result import Checks, Claim, FaultRecord, Restart, Result, Run, ShownOperation
 from ha.spec import Checker, Conviction, Scenario
 from ha.spec.durations import format_duration
+from ha.system import System
 
 _HICCUP_S = 2.0
 """How long a healthy machine may delay the clients."""
@@ -40,6 +42,7 @@ _UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", 
 
 
 def judge(
+    system: System,
     scenario: Scenario,
     observed: Observed,
     recording: Recording,
@@ -55,10 +58,12 @@ def judge(
     outages = availability.unavailability(load, observed.load_start_s, observed.load_end_s)
     slow_s = {str(group): one.slow_s for group, one in experiment.expect.degradation.items() if one.slow_s is not None}
     degraded = degradation.degradation(load, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
-    faults, nodes = fault_records(recording.events), observed.plan.records()
+    faults, nodes = fault_records(recording.events), observed.nodes
     recoveries = recovery.recoveries(recording.events, load, nodes)
     limits = claims.evaluate(experiment.expect, outages, recoveries, degraded)
-    decision, claimed, checks = _check(scenario, observed, recording, load, faults, limits, is_real=world == "real")
+    decision, claimed, checks = _check(
+        system, scenario, observed, recording, load, faults, limits, is_real=world == "real"
+    )
     conviction = _conviction(scenario)
     result = Result(
         verdict=decision.verdict,
@@ -99,29 +104,29 @@ def judge(
     return Run(result=result, operations=recording.operations, events=events)
 
 
-def violations_so_far(scenario: Scenario, run: Underway, monitored: list[Violation]) -> dict[Checker, str]:
+def violations_so_far(
+    system: System, scenario: Scenario, run: ActiveRun, monitored: list[Violation]
+) -> dict[Checker, str]:
     """Check a simulation that has not ended. Return the reason of each checker that fails.
 
     Outstanding requests have an unknown outcome. An exit counts only if it has an error code, because a fault that is
     still being injected may explain other exits.
     """
-    so_far, now_s = Recording(None), run.recording.now_s()
-    so_far.operations = [*run.recording.operations, *run.load.outstanding]
-    so_far.events = [event for event in run.recording.events if not isinstance(event, ComponentExit) or event.code]
-    so_far.watches = run.recording.watches
-    observed = Observed(
-        plan=run.plan,
-        ready_s=now_s,
-        load_start_s=now_s,
-        load_end_s=now_s,
-        not_recovered=None,
-        final_reads=[],
-        arrivals={},
-        memory_bytes={},
+    operations = [*run.recording.operations, *run.load.outstanding]
+    events = [event for event in run.recording.events if not isinstance(event, ComponentExit) or event.code]
+    so_far = RecordedRun(
+        scenario,
+        run.nodes,
+        operations,
+        [],
+        run.recording.watches,
+        events,
+        fault_records(events),
+        Facts.of(operations),
+        is_recovered=True,
         monitored=monitored,
     )
-    facts, faults = Facts.of(so_far.operations), fault_records(so_far.events)
-    claimed, _ = invariants(scenario, observed, so_far, facts, faults, is_overloaded=False)
+    claimed = [_no_crash(so_far), *check(system.checkers, so_far, is_overloaded=False)[0]]
     found = {claim.checker: claim.measured for claim in claimed if claim.held is False}
     objects = [o for o in so_far.operations if o.store is None and o.type not in AVAILABILITY_ONLY]
     if objects and (linear := linearizability.check_columns(Columns.of(objects))).verdict is False:
@@ -130,6 +135,7 @@ def violations_so_far(scenario: Scenario, run: Underway, monitored: list[Violati
 
 
 def _check(
+    system: System,
     scenario: Scenario,
     observed: Observed,
     recording: Recording,
@@ -148,8 +154,21 @@ def _check(
     lost = [*durability.lost_writes(objects, reads), *store_durability.lost_writes(facts, reads)]
     unverified = durability.unverified_keys(objects, reads) + store_durability.unverified_keys(facts, reads)
     too_busy, load_problems = _examine_load(scenario, observed, recording, load, faults, is_real=is_real)
-    always, explanation = invariants(scenario, observed, recording, facts, faults, is_overloaded=too_busy is not None)
-    claimed = [*always, *_served(scenario, observed), *limits]
+    is_recovered = observed.not_recovered is None
+    run = RecordedRun(
+        scenario,
+        observed.nodes,
+        operations,
+        reads,
+        recording.watches,
+        recording.events,
+        faults,
+        facts,
+        is_recovered,
+        observed.monitored,
+    )
+    invariants, explanation = check(system.checkers, run, is_overloaded=too_busy is not None)
+    claimed = [_recovered(observed, faults), _no_crash(run), *invariants, *_served(scenario, observed), *limits]
     if too_busy is not None:
         claimed = claims.ignore_time_limits(claimed)
     experiment = scenario.experiment
@@ -207,7 +226,7 @@ def _examine_load(
     sign = missing or overload(
         load,
         recording.events,
-        observed.plan.records(),
+        observed.nodes,
         observed.timers,
         timings=scenario.topology.timings,
         ready_s=observed.ready_s,
@@ -300,3 +319,22 @@ def _served(scenario: Scenario, observed: Observed) -> Iterator[Claim]:
             measured="it does" if observed.core_failed is None else observed.core_failed,
             held=observed.core_failed is None,
         )
+
+
+def _recovered(observed: Observed, faults: Sequence[FaultRecord]) -> Claim:
+    return Claim(
+        checker="ready",
+        expectation="the whole cluster is ready again after the last fault" if faults else "the cluster stays ready",
+        measured="ready" if observed.not_recovered is None else observed.not_recovered,
+        held=observed.not_recovered is None,
+    )
+
+
+def _no_crash(run: RecordedRun) -> Claim:
+    crashes = exits.unexplained(run.events, run.faults, run.nodes)
+    expectation = "no component exits without a fault"
+    if not crashes:
+        return Claim(checker="crash", expectation=expectation, measured="none", held=True)
+    first = crashes[0]
+    measured = f"{len(crashes)}, first {first.process} on {first.node} at {first.at_s:.1f} s"
+    return Claim(checker="crash", expectation=expectation, measured=measured, held=False, at_s=first.at_s)

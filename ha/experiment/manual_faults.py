@@ -20,11 +20,10 @@ import trio
 
 from ha.chaos import Injector
 from ha.chaos.injector import has_seen
-from ha.cluster.cluster import Cluster
-from ha.cluster.view import View
 from ha.history import Event, FaultEvent, ProcessRestart
 from ha.spec import Fault
 from ha.spec.faults import INSTANT, is_crash
+from ha.system import Running
 from ha.world import Host, Listener, Random, Stream
 
 PORT = 7070
@@ -44,7 +43,7 @@ class ManualFault(msgspec.Struct, frozen=True, kw_only=True):
 class ManualFaults:
     """All manual faults of one cluster. `now_s` is the clock of their events."""
 
-    def __init__(self, cluster: Cluster, host: Host, now_s: Callable[[], float]) -> None:
+    def __init__(self, running: Running, host: Host, now_s: Callable[[], float]) -> None:
         self.token = host.secret_bytes(16).hex()
         """The secret that a client must send with each fault."""
         self.on_event: Callable[[Event], None] = lambda _: None
@@ -57,7 +56,7 @@ class ManualFaults:
         """When a fault was last injected or undone, on trio's clock."""
         self.injected_at = -inf
         """When a fault was last injected, on trio's clock."""
-        self._cluster = cluster
+        self._running = running
         self._host = host
         self._now_s = now_s
 
@@ -93,8 +92,8 @@ class ManualFaults:
                 manual.scope.cancel()
 
         random = Random(self._host.random.getrandbits(64))
-        view = View(self._host, self._cluster.plan)
-        injector = Injector(self._cluster, view, random, emit=record, now_s=self._now_s)
+        view = self._running.view(self._host)
+        injector = Injector(self._running.supervisor, view, random, emit=record, now_s=self._now_s)
         with manual.scope:
             await injector.run([fault], load_s=inf)
 

@@ -12,9 +12,10 @@ from typing import IO, Protocol, Self
 
 import trio
 
-from ha.history import Event, Operation
+from ha.history import Event, Operation, PhaseEvent
 from ha.history.jsonl import encode_line
 from ha.history.watch import WatchRecord
+from ha.system import EventLog
 
 
 class Listener(Protocol):
@@ -65,6 +66,13 @@ class Recording:
             self._files[1].flush()
         if self._listener is not None:
             self._listener.event(event)
+
+    def phase(self, name: str) -> None:
+        self.event(PhaseEvent(at_s=self.now_s(), phase=name))
+
+    @property
+    def log(self) -> EventLog:
+        return EventLog(self.event, self.now_s, self.events)
 
     def watch(self, record: WatchRecord) -> None:
         self.watches.append(record)

@@ -3,27 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from time import monotonic  # noqa: TID251  (the result contains the real duration)
 
 import msgspec
 
-from ha.cluster.cluster import NotReadyError
-from ha.cluster.hiccups import hiccups
-from ha.cluster.monitors import monitored
-from ha.cluster.plan import plan
-from ha.cluster.small_buffers import small_buffers
 from ha.experiment.failures import unwrapped_errors
 from ha.experiment.judge import judge
 from ha.experiment.recording import Listener, Recording
 from ha.experiment.run import Observed, execute
 from ha.experiment.steering import Course, Pause, Steering
-from ha.history import PhaseEvent
 from ha.history.result import Run
-from ha.mutants import planted
 from ha.spec import Expect, Scenario
+from ha.system import NotReadyError, System
 from ha.workload import NotSetUpError
 from ha.world.log_format import log_line
 from ha.world.sim import SimWorld, StuckError, Trace, open_world, simulate
@@ -43,6 +37,7 @@ class TraceRecord(msgspec.Struct, frozen=True):
 
 
 def run_scenario(
+    system: System,
     scenario: Scenario,
     *,
     seed: int,
@@ -60,8 +55,7 @@ def run_scenario(
     """
     started, begun = datetime.now(UTC), monotonic()
     worlds: list[SimWorld] = []
-    steering, internals = Steering(scenario, on_pause), scenario.experiment.internals
-    has_monitors = "monitors" in internals and scenario.topology.etcd.engine != "pysyncobj-stock"
+    steering = Steering(system, scenario, on_pause)
 
     @asynccontextmanager
     async def opened(*, nodes: list[str], directory: Path | None, seed: int, **_: object) -> AsyncIterator[SimWorld]:
@@ -78,6 +72,7 @@ def run_scenario(
         with Recording(directory, listener) as recording:
             try:
                 observed = await execute(
+                    system,
                     scenario,
                     open_world=opened,
                     seed=seed,
@@ -87,20 +82,13 @@ def run_scenario(
                 )
                 judged = steering.course.scenario
             except (NotReadyError, NotSetUpError) as error:
-                judged, observed = _never_up(scenario, worlds[0], recording, error)
-            if has_monitors:
-                observed = msgspec.structs.replace(observed, monitored=steering.findings.violations)
-            recording.event(PhaseEvent(at_s=recording.now_s(), phase="check"))
-            return judge(judged, observed, recording, seed=seed, started=started, world="sim", repeat=repeat)
+                judged, observed = _never_up(system, scenario, worlds[0], recording, error)
+            observed = msgspec.structs.replace(observed, monitored=steering.findings.violations)
+            recording.phase("check")
+            return judge(system, judged, observed, recording, seed=seed, started=started, world="sim", repeat=repeat)
 
     try:
-        with (
-            unwrapped_errors(),
-            planted(scenario.mutant),
-            small_buffers() if "small-buffers" in internals else nullcontext(),
-            hiccups(lambda: worlds[0].random("hiccups")) if "hiccups" in internals else nullcontext(),
-            monitored(steering.findings) if has_monitors else nullcontext(),
-        ):
+        with unwrapped_errors(), system.instrument(scenario, steering.findings, lambda: worlds[0].random("hiccups")):
             run = simulate(main, seed=seed)
     except StuckError as error:
         raise HungError(f"a component never waits: {error}") from error
@@ -114,22 +102,11 @@ def run_scenario(
 
 
 def _never_up(
-    scenario: Scenario, world: SimWorld, recording: Recording, error: NotReadyError | NotSetUpError
+    system: System, scenario: Scenario, world: SimWorld, recording: Recording, error: NotReadyError | NotSetUpError
 ) -> tuple[Scenario, Observed]:
     """Return scenario and observations for a cluster that never served: no faults, no load, not ready."""
-    addresses = {node: world.address(node) for node in scenario.topology.node_roles}
-    layout = plan(scenario.topology, addresses, cluster_token="")
-    now_s = recording.now_s()
-    observed = Observed(
-        plan=layout,
-        ready_s=now_s,
-        load_start_s=now_s,
-        load_end_s=now_s,
-        not_recovered=str(error),
-        final_reads=[],
-        arrivals={},
-        memory_bytes={},
-    )
+    nodes, now_s = system.deploy(world, scenario.topology, "", []).supervisor.records(), recording.now_s()
+    observed = Observed(nodes=nodes, ready_s=now_s, load_start_s=now_s, load_end_s=now_s, not_recovered=str(error))
     undisturbed = msgspec.structs.replace(scenario.experiment, faults=[], expect=Expect(), liveness=None)
     return msgspec.structs.replace(scenario, experiment=undisturbed), observed
 

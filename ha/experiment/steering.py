@@ -2,7 +2,7 @@
 
 The injector receives each fault only when the branch that contains it begins. The end of the load is not scheduled
 in advance. So the rest of a scenario cannot affect the time before a pause, and a paused simulation can continue with
-any scenario that has the same past. Pauses do not change the digest.
+any scenario that begins the same way. Pauses do not change the digest.
 
 Times count from the start of the load.
 """
@@ -16,11 +16,11 @@ from typing import NamedTuple
 import msgspec
 import trio
 
-from ha.cluster.monitors import Findings, RareState, Sighting
 from ha.experiment.judge import violations_so_far
-from ha.experiment.run import Underway
+from ha.experiment.run import ActiveRun
 from ha.history import Event, Operation
 from ha.spec import Checker, Fault, Scenario
+from ha.system import Findings, Sighting, System
 from ha.world.sim import SimWorld, call_first
 
 TICK_S = 0.0001
@@ -41,7 +41,7 @@ class Course(NamedTuple):
     scenario: Scenario
     until_s: float = inf
     """The time of the next pause."""
-    rare_states: Collection[RareState] = ()
+    rare_states: Collection[str] = ()
     """States that cause an earlier pause, once all faults have begun."""
 
 
@@ -71,10 +71,11 @@ def stages(scenario: Scenario) -> list[Stage]:
 class Steering:
     """Steers one simulation. Calls `on_pause` when the load starts and at each pause, with virtual time stopped."""
 
-    _run: Underway
+    _run: ActiveRun
     _world: SimWorld
 
-    def __init__(self, scenario: Scenario, on_pause: Callable[[Pause], Course] | None) -> None:
+    def __init__(self, system: System, scenario: Scenario, on_pause: Callable[[Pause], Course] | None) -> None:
+        self._system = system
         self.course = Course(scenario)
         self.findings = Findings(self._on_rare_state)
         self._on_pause = on_pause
@@ -85,7 +86,7 @@ class Steering:
         self._sightings: list[Sighting] = []
         self._events_seen = self._operations_seen = 0
 
-    def begin(self, world: SimWorld, run: Underway) -> None:
+    def begin(self, world: SimWorld, run: ActiveRun) -> None:
         """Start steering. Called when the load starts."""
         self._world, self._run, self._start_s = world, run, trio.current_time()
         if self._on_pause is not None:
@@ -150,7 +151,7 @@ class Steering:
         pause = Pause(
             at_s=at_s,
             cause=self._cause,
-            violations=violations_so_far(self.course.scenario, self._run, self.findings.violations),
+            violations=violations_so_far(self._system, self.course.scenario, self._run, self.findings.violations),
             digest=self._world.trace.digest(),
             events=recording.events[self._events_seen :],
             operations=recording.operations[self._operations_seen :],

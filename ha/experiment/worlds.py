@@ -1,20 +1,19 @@
-"""Opens the real world with everything that a cluster runs there."""
+"""Opens the real world with the programs of a system."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
-from ha.cluster.plan import PROGRAMS
 from ha.spec.vocabulary import NetworkName
 from ha.world import World
 from ha.world.real.world import open_world
 from ha.world.real.zygote.process import ZygoteProcess
 
-_PROGRAMS = sorted({*PROGRAMS, "ha.node.container:serve"})
-
 
 def real(
+    programs: Iterable[str],
     *,
     nodes: list[str],
     directory: Path | None,
@@ -24,5 +23,5 @@ def real(
 ) -> AbstractAsyncContextManager[World]:
     """Open the real world. See `ha.world.real`."""
     assert directory is not None, "disks and logs need a directory"
-    preload = [program.partition(":")[0] for program in _PROGRAMS]
+    preload = [program.partition(":")[0] for program in programs]
     return open_world(nodes=nodes, directory=directory, seed=seed, preload=preload, zygote=zygote, network=network)

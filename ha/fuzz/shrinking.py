@@ -14,6 +14,7 @@ from functools import partial
 import msgspec
 from msgspec.structs import replace
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import PROCESSES_MAX, BranchingSimulator
 from ha.fuzz import trial
 from ha.fuzz.paths import Path
@@ -46,14 +47,16 @@ def shrink(finding: Finding, is_late: Callable[[], bool]) -> Shrunk:
         for count in range(1, len(case.steps))[2 - PROCESSES_MAX :]:
             trial.follow(simulator, replace(case, steps=case.steps[:count]))
 
-    with closing(BranchingSimulator(limit_s=_LIMIT_S_PER_NODE * len(path.past.topology.node_roles))) as simulator:
+    with closing(
+        BranchingSimulator(KUBERNETES, limit_s=_LIMIT_S_PER_NODE * len(path.past.topology.node_roles))
+    ) as simulator:
         keep_states(path)
         if kind != "monitors" and not is_healed and trial.WORST in trial.heal(simulator, path).kinds:
             kind, is_healed = trial.WORST, True
         while (simpler := simplify(path, fails)) != path:
             path = simpler
             keep_states(path)
-    with closing(BranchingSimulator()) as simulator:
+    with closing(BranchingSimulator(KUBERNETES)) as simulator:
         trial.follow(simulator, path)
         forked = trial.heal(simulator, path)
     again = trial.heal(None, path)

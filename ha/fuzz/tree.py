@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from ha.chaos.injector import describe
 from ha.cluster.monitors import RareState, Sighting
+from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import BranchingSimulator
 from ha.fuzz import trial
 from ha.fuzz.features import State
@@ -51,7 +52,7 @@ class _Node(NamedTuple):
 
 def explore(root: Path, seed: int, is_late: Callable[[], bool]) -> Explored:
     """Grow a tree until its budget is spent, a case fails, or `is_late`. The process must not have other threads."""
-    with closing(BranchingSimulator()) as simulator:
+    with closing(BranchingSimulator(KUBERNETES)) as simulator:
         tree = _Tree(simulator, root, Random(f"{seed}/tree"), is_late)
         tree.grow()
         return replace(tree.explored, virtual_s=simulator.virtual_s)
@@ -65,7 +66,7 @@ class _Tree:
         self._random = random
         self._is_late = is_late
         self._schedules = Schedules(random, root.past.topology)
-        self._stops: Counter[RareState] = Counter()
+        self._stops: Counter[str] = Counter()
         self._reached: dict[int, str] = {}
         """Rare states, by the seed of the step that ended there."""
 

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 from typing import get_args
 
 from ha.cluster.monitors import RareState
+from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import BranchingSimulator
 from ha.experiment.simulation import run_scenario
 from ha.experiment.steering import Pause
@@ -39,7 +40,9 @@ def heal(simulator: BranchingSimulator | None, path: Path) -> Judged:
     """Simulate a path, undo its faults, and run all checkers. Without a simulator, run from boot without forks."""
     scenario, seed = path.scenario(), path.seed
     try:
-        return _judged(simulator.run(scenario, seed=seed) if simulator else run_scenario(scenario, seed=seed)[0])
+        return _judged(
+            simulator.run(scenario, seed=seed) if simulator else run_scenario(KUBERNETES, scenario, seed=seed)[0]
+        )
     except Exception as error:  # noqa: BLE001  (reported as a defect)
         return _defect(error)
 

@@ -89,10 +89,11 @@ def simulate(scenario: Scenario, repeat: str, stop: str, appendix: Markup) -> tu
     Return the replay page and the time of the violation, if any. The time is rounded up to a millisecond, and capped
     just before the cluster shuts down.
     """
+    from ha.cluster.system import KUBERNETES  # noqa: PLC0415
     from ha.experiment.simulation import run_scenario  # noqa: PLC0415  (slow to import)
 
     assert scenario.seed is not None
-    run, _ = run_scenario(scenario, seed=scenario.seed, repeat=repeat)
+    run, _ = run_scenario(KUBERNETES, scenario, seed=scenario.seed, repeat=repeat)
     span = span_of(run)
     violated_s = _violated_s(run, span)
     if violated_s is None:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import trio
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.world import SlowDisk
 
@@ -36,7 +37,7 @@ class Truth:
         self.scenario = scenario
         self.nodes = list(scenario.topology.node_roles)
         self.samples = []
-        self.run, _ = run_scenario(scenario, seed=seed, inspect=self._begin)
+        self.run, _ = run_scenario(KUBERNETES, scenario, seed=seed, inspect=self._begin)
         self.components = {node.name: node.components for node in self.run.result.nodes}
 
     def _begin(self, world, _steering):

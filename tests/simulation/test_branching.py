@@ -16,6 +16,7 @@ import pytest
 import trio
 from msgspec.structs import replace
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import PROCESSES_MAX, BranchingSimulator
 from ha.experiment.simulation import run_scenario
 from ha.experiment.steering import Pause
@@ -47,7 +48,7 @@ def _in_worker(function: Callable[..., T], *arguments: object) -> T:
 def _fork_paths(number: int) -> list[tuple[Scenario, str | None]]:
     """Return scenarios and their digests: two siblings for each seed, and one without branches."""
     forked: list[tuple[Scenario, str | None]] = []
-    with closing(BranchingSimulator()) as simulator:
+    with closing(BranchingSimulator(KUBERNETES)) as simulator:
         for seed in range(number // 2):
             path = draw_root(_SPACE, seed)
             schedules = Schedules(Random(seed), path.past.topology)
@@ -74,13 +75,13 @@ def test_a_path_has_one_digest_with_or_without_forks_and_monitors_in_any_process
         assert load(tmp_path / "path.yaml") == scenario
         internals = [one for one in scenario.experiment.internals if one != "monitors"]
         unmonitored = replace(scenario, experiment=replace(scenario.experiment, internals=internals))
-        assert run_scenario(unmonitored, seed=scenario.seed or 0)[0].result.trace_digest == digest
+        assert run_scenario(KUBERNETES, unmonitored, seed=scenario.seed or 0)[0].result.trace_digest == digest
 
 
 def _fill_chain() -> tuple[int, int, float, int]:
     """Pause a control plane often. Return processes, memory, simulated time, and the processes after the end."""
     root = draw_root(_SPACE, 4)
-    with closing(BranchingSimulator()) as simulator:
+    with closing(BranchingSimulator(KUBERNETES)) as simulator:
         for i in range(1, PROCESSES_MAX + 2):
             assert isinstance(simulator.pause(root.scenario(), seed=4, at_s=i / 16), Pause)
         chain = descendants(os.getpid())
@@ -112,7 +113,7 @@ def test_a_tree_has_distinct_cases_that_branch_at_several_depths_and_from_rare_s
 
 
 def _follow_root(space: Space, limit_s: float) -> tasks.Judged:
-    with closing(BranchingSimulator(limit_s=limit_s)) as simulator:
+    with closing(BranchingSimulator(KUBERNETES, limit_s=limit_s)) as simulator:
         return trial.follow(simulator, draw_root(space, 0))[0]
 
 

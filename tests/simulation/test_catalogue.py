@@ -11,6 +11,7 @@ import os
 import pytest
 from msgspec.structs import replace
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.spec import Experiment, Scenario, Workload
 from ha.spec.catalogue import catalogue
@@ -48,22 +49,22 @@ def _with_light_load(spec: Scenario) -> Scenario:
 
 @pytest.mark.parametrize(("name", "topology"), PAIRS)
 def test_claim_holds(name: str, topology: str) -> None:
-    run, _ = run_scenario(_with_light_load(scenario(topology, name)), seed=1)
+    run, _ = run_scenario(KUBERNETES, _with_light_load(scenario(topology, name)), seed=1)
     assert (run.result.verdict, run.result.reason) == ("pass", run.result.reason)
 
 
 def test_the_default_experiment_holds_with_upstream_timings() -> None:
     spec = override(scenario("stacked-3", "kill-etcd-leader"), timings="upstream")
     light = [Workload(type="register", clients=2, rate_per_s=10), Workload(type="deployment")]
-    run, _ = run_scenario(replace(spec, experiment=replace(spec.experiment, workloads=light)), seed=1)
+    run, _ = run_scenario(KUBERNETES, replace(spec, experiment=replace(spec.experiment, workloads=light)), seed=1)
     assert (run.result.verdict, run.result.reason) == ("pass", run.result.reason)
     assert [recovery.not_reached for recovery in run.result.recoveries] == [[]]
 
 
 def test_the_schedule_that_breaks_the_stock_engine_does_not_break_ours() -> None:
     exhibit = scenario("stock-pysyncobj-loses-writes")
-    stock, _ = run_scenario(exhibit, seed=2)
+    stock, _ = run_scenario(KUBERNETES, exhibit, seed=2)
     assert "durability" in stock.result.convicted_by
     assert stock.result.checks.lost_writes >= 4
-    ours, _ = run_scenario(override(exhibit, engine="pysyncobj"), seed=2)
+    ours, _ = run_scenario(KUBERNETES, override(exhibit, engine="pysyncobj"), seed=2)
     assert (ours.result.verdict, ours.result.convicted_by, ours.result.checks.lost_writes) == ("pass", [], 0)

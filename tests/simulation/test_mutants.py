@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from ha.cluster import final
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history.result import Result
 from ha.mutants import registry
@@ -46,7 +47,7 @@ def _run(
         internals=["monitors", "hiccups"] if hiccups else ["monitors"] if monitors else [],
     )
     scenario = Scenario(name="s", topology=topology, experiment=experiment, world="sim", mutant=mutant)
-    return run_scenario(scenario, seed=seed)[0].result
+    return run_scenario(KUBERNETES, scenario, seed=seed)[0].result
 
 
 @pytest.mark.parametrize("name", sorted(registry().keys() - VISIBLE))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history import NodeCondition
 from ha.spec.load import scenario
@@ -13,6 +14,6 @@ pytestmark = pytest.mark.catalogue
 
 @pytest.mark.parametrize("topology", ["stacked-3", "external-3"])
 def test_healthy_nodes_stay_ready_while_a_control_plane_is_frozen(topology: str) -> None:
-    run, _ = run_scenario(scenario(topology, "freeze-control-plane"), seed=1)
+    run, _ = run_scenario(KUBERNETES, scenario(topology, "freeze-control-plane"), seed=1)
     lost = {event.node for event in run.events if isinstance(event, NodeCondition) and event.ready == "Unknown"}
     assert lost == set(run.result.faults[0].nodes)

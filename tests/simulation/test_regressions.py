@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.spec import Scenario
 from ha.spec.load import load
@@ -19,5 +20,5 @@ def test_a_fixed_bug_stays_fixed(file: Path) -> None:
     assert isinstance(scenario, Scenario)
     assert scenario.seed is not None
     assert file.read_text().startswith("# "), "it describes the bug"
-    run, _ = run_scenario(scenario, seed=scenario.seed)
+    run, _ = run_scenario(KUBERNETES, scenario, seed=scenario.seed)
     assert run.result.verdict == "pass", run.result.reason

@@ -12,6 +12,7 @@ import pytest
 
 from ha.cli import errors, replay
 from ha.cli.main import main
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.spec.load import load_scenario
 from tests.e2e.clients.conftest import require
@@ -66,7 +67,7 @@ def test_looking_around_does_not_change_the_run(
     what_if, original = (line for line in printed.splitlines() if "Passed" in line)
     assert "the etcd leader's node was frozen, and etcd-3 was down" in what_if
     assert "two of three etcd members" not in original
-    assert digests == [run_scenario(load_scenario(scenario, None).scenario, seed=3)[1].digest()]
+    assert digests == [run_scenario(KUBERNETES, load_scenario(scenario, None).scenario, seed=3)[1].digest()]
 
 
 def test_the_logs_of_the_stock_engine_are_shown(

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from ha.cluster.monitors.api import ApiMonitor
-from ha.cluster.monitors.base import Findings, RareState, Sighting
+from ha.cluster.monitors.base import RareState
 from ha.cluster.monitors.controllers import ControllerMonitor
 from ha.cluster.monitors.failover import BalancerMonitor, TakeoverMonitor
 from ha.cluster.monitors.ledger import Ledger
@@ -21,6 +21,7 @@ from ha.cluster.monitors.nodes import NodeMonitor
 from ha.cluster.monitors.raft import QuorumMonitor, RaftMonitor
 from ha.cluster.monitors.scheduler import SchedulerMonitor
 from ha.cluster.monitors.store import OutcomeMonitor, StoreMonitor
+from ha.system import Findings, Sighting
 from ha.world.sim.escape import patched
 
 __all__ = ["Findings", "RareState", "Sighting", "monitored"]

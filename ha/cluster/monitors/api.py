@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import NamedTuple
 
-from ha.cluster.monitors.base import Call, Findings, Monitor, Patch, around, before
+from ha.cluster.monitors.base import Call, Monitor, Patch, around, before
 from ha.cluster.monitors.ledger import Ledger, object_of
 from ha.controlplane.apiserver.cache import WatchCache
 from ha.controlplane.apiserver.list_options import ListOptions
@@ -19,6 +19,7 @@ from ha.kube.errors import ApiError
 from ha.kube.informer import Informer
 from ha.kube.kinds import Kind, Object
 from ha.kube.meta import labels_of, object_key, uid_of
+from ha.system import Findings
 from ha.world.sim import current_node
 
 _BEHIND_REVISIONS = 10

@@ -5,14 +5,14 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Literal, TypeAlias, TypeVar
 
 import trio
 
 from ha.check.violation import Violation
 from ha.cluster.monitors.ledger import Ledger
+from ha.system import Findings, Sighting
 from ha.world.sim import current_node
 
 T = TypeVar("T")
@@ -29,23 +29,6 @@ RareState: TypeAlias = Literal[
     "API server behind",
     "rollout under way",
 ]
-
-
-class Sighting(NamedTuple):
-    """A node entered a rare state."""
-
-    at_s: float
-    state: RareState
-    node: str
-
-
-@dataclass
-class Findings:
-    """What the monitors of one simulation report. `on_rare_state` must not change the simulation."""
-
-    on_rare_state: Callable[[Sighting], None]
-    violations: list[Violation] = field(default_factory=list)
-    """Holds only the first violation: later ones usually follow from it."""
 
 
 class Monitor(ABC):

@@ -13,7 +13,7 @@ from typing import cast
 
 import trio
 
-from ha.cluster.monitors.base import Call, Findings, Monitor, Patch, T, around, before
+from ha.cluster.monitors.base import Call, Monitor, Patch, T, around, before
 from ha.cluster.monitors.ledger import Ledger, object_of
 from ha.controlplane.controller_manager.node_lifecycle import NodeLifecycleController
 from ha.controlplane.controller_manager.pod_owner import _EXPECTATION_TIMEOUT_S, PodOwnerController
@@ -25,6 +25,7 @@ from ha.kube.conditions import condition_status
 from ha.kube.informer import Informer
 from ha.kube.kinds import ENDPOINT_SLICE, ENDPOINTS, LEASE, NODE, POD, REPLICA_SET, SERVICE, Kind, Object
 from ha.kube.meta import controller_of, is_deleting, labels_of, name_of, object_key, uid_of
+from ha.system import Findings
 
 
 class ControllerMonitor(Monitor):

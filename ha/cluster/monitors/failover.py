@@ -12,13 +12,14 @@ import trio
 
 from ha.balancer.backends import Backend, CheckResult, Pool
 from ha.balancer.balancer import _Balancer
-from ha.cluster.monitors.base import Call, Findings, Monitor, Patch, T, around, before
+from ha.cluster.monitors.base import Call, Monitor, Patch, T, around, before
 from ha.cluster.monitors.ledger import Ledger, object_of
 from ha.controlplane.apiserver.health import Health
 from ha.http import Response
 from ha.kube.client import FencedError, KubeClient
 from ha.kube.election import LeaderElector
 from ha.kube.kinds import LEASE, Object
+from ha.system import Findings
 from ha.world.sim import current_node
 from ha.world.sim.host import SimHost
 

@@ -6,7 +6,7 @@ Informers lag, so the monitor uses the view of each component, and checks it onl
 
 from __future__ import annotations
 
-from ha.cluster.monitors.base import Call, Findings, Monitor, Patch, after, around
+from ha.cluster.monitors.base import Call, Monitor, Patch, after, around
 from ha.cluster.monitors.ledger import Ledger
 from ha.kube.conditions import condition_status
 from ha.kube.informer import Informer
@@ -15,6 +15,7 @@ from ha.kube.meta import labels_of, name_of, object_key, uid_of
 from ha.node.kubelet.status_manager import StatusManager
 from ha.node.proxy.proxy import Proxy
 from ha.node.proxy.table import SERVICE_NAME, ServicePortName
+from ha.system import Findings
 
 
 class NodeMonitor(Monitor):

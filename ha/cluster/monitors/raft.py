@@ -10,7 +10,7 @@ from typing import NamedTuple, TypeAlias, cast
 
 import trio
 
-from ha.cluster.monitors.base import Call, Findings, Monitor, Patch, T, after, around, before
+from ha.cluster.monitors.base import Call, Monitor, Patch, T, after, around, before
 from ha.cluster.monitors.ledger import Ledger
 from ha.etcd.service import EtcdService
 from ha.raft import JournalCorruptError
@@ -20,6 +20,7 @@ from ha.raft.messages import Append, Appended, Heartbeat, Message, RequestVote, 
 from ha.raft.records import read_batches, read_records
 from ha.raft.replica import Replica
 from ha.raft.replication import Response
+from ha.system import Findings
 from ha.world.sim import current_node
 from ha.world.sim.disk import SimFile
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from fractions import Fraction
 
-from ha.cluster.monitors.base import Call, Findings, Monitor, Patch, after, around, before
+from ha.cluster.monitors.base import Call, Monitor, Patch, after, around, before
 from ha.cluster.monitors.ledger import Ledger
 from ha.controlplane.scheduler.scheduler import Scheduler
 from ha.http import HttpError
@@ -20,6 +20,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import Object
 from ha.kube.meta import labels_of, name_of, uid_of
 from ha.kube.quantity import parse_quantity
+from ha.system import Findings
 
 
 class SchedulerMonitor(Monitor):

@@ -11,7 +11,7 @@ from typing import TypeAlias, cast
 import trio
 from msgspec.structs import replace
 
-from ha.cluster.monitors.base import Call, Findings, Monitor, Patch, T, after, around, before
+from ha.cluster.monitors.base import Call, Monitor, Patch, T, after, around, before
 from ha.cluster.monitors.ledger import Ledger
 from ha.controlplane.apiserver import store as api_store
 from ha.controlplane.apiserver.registry import Registry
@@ -38,6 +38,7 @@ from ha.raft import RaftError
 from ha.raft.replica import Replica
 from ha.raft.sessions import Proposals
 from ha.raft.state import ReplicatedState
+from ha.system import Findings
 from ha.world.sim import current_node
 
 _SORT_FIELDS = {

@@ -11,7 +11,7 @@ import pytest
 import trio
 
 from ha.chaos import Injector
-from ha.cluster.cluster import Cluster
+from ha.cluster.cluster import PROGRAMS, Cluster
 from ha.cluster.plan import plan
 from ha.cluster.view import View
 from ha.etcd.client import EtcdClient
@@ -51,7 +51,7 @@ def shortened(fault: Fault) -> Fault:
 async def test_every_fault_is_attested_and_undone_and_the_store_recovers(tmp_path: Path) -> None:
     wrong: dict[str, list[str | None]] = {}
     opened: list[trio.abc.AsyncResource] = []
-    async with real(nodes=list(SHAPE.node_roles), directory=tmp_path, seed=1) as world:
+    async with real(PROGRAMS, nodes=list(SHAPE.node_roles), directory=tmp_path, seed=1) as world:
         layout = plan(SHAPE, {node: world.address(node) for node in SHAPE.node_roles}, cluster_token="t")
         cluster = Cluster(world, layout)
         events: list[FaultEvent] = []

@@ -11,7 +11,7 @@ import trio
 
 from ha.chaos import Victim
 from ha.chaos.actions import KillAction, PauseAction, RestartAction, StopAction
-from ha.cluster.cluster import Cluster
+from ha.cluster.cluster import PROGRAMS, Cluster
 from ha.cluster.plan import plan
 from ha.experiment.worlds import real
 from tests.simulation.test_overlaps import NODE, TOPOLOGY
@@ -24,7 +24,7 @@ WHOLE, ETCD, KUBELET = Victim(NODE), Victim(NODE, "etcd"), Victim(NODE, "kubelet
 @asynccontextmanager
 async def booted(directory: Path) -> AsyncIterator[Cluster]:
     """A cluster of one member. It must run again at the end."""
-    async with real(nodes=[NODE], directory=directory, seed=1) as world, trio.open_nursery() as nursery:
+    async with real(PROGRAMS, nodes=[NODE], directory=directory, seed=1) as world, trio.open_nursery() as nursery:
         cluster = Cluster(world, plan(TOPOLOGY, {NODE: world.address(NODE)}, cluster_token="t"))
         await nursery.start(cluster.supervise)
         await cluster.boot_all()

@@ -7,6 +7,7 @@ import pytest
 
 from ha.bench.comparison import compare
 from ha.bench.outages import summarize
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history.comparison import ComparisonResult
 from ha.report.comparison_statements import STATEMENTS, examine
@@ -95,7 +96,7 @@ def test_rollouts_resume_while_two_control_planes_are_down() -> None:
     rollouts = [Workload(type="rollout", replicas=1, rate_per_s=4.0), Workload(type="create", rate_per_s=10.0)]
     spec = msgspec.structs.replace(spec, world="sim", workloads=rollouts)
     scenario = spec.scenario(spec.shapes[1], ComparedFailure(title="Two", experiment="lose-two-control-planes"))
-    run, _ = run_scenario(scenario, seed=1)
+    run, _ = run_scenario(KUBERNETES, scenario, seed=1)
     found = summarize(run, scenario, 0).outages["rollout"]
     assert found.longest_s > 1, "the active controller-manager or scheduler was hit"
     assert found.recovered

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 import trio
 
+from ha.cluster.system import KUBERNETES
 from ha.controlplane.apiserver import eviction
 from ha.experiment.simulation import run_scenario
 from ha.kube.kinds import POD, POD_DISRUPTION_BUDGET, Object
@@ -56,5 +57,5 @@ def test_a_run_fails_if_the_server_ignores_the_budget(monkeypatch: pytest.Monkey
     workloads = [Workload(type="create", clients=1, rate_per_s=5), Workload(type="eviction", replicas=2)]
     experiment = Experiment(name="a", claim="", topologies=[], duration_s=1, workloads=workloads, faults=[])
     scenario = Scenario(name="a", topology=load_topology("single-node"), experiment=experiment, world="sim")
-    run, _ = run_scenario(scenario, seed=1)
+    run, _ = run_scenario(KUBERNETES, scenario, seed=1)
     assert [claim.checker for claim in run.result.claims if claim.held is False] == ["pods"]

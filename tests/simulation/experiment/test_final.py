@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
+from ha.cluster.system import KUBERNETES
 from ha.controlplane.apiserver.cache import Entry, ResourceCache
 from ha.etcd.mvcc import Store
 from ha.experiment.simulation import run_scenario
@@ -29,7 +30,7 @@ def run(topology: str = "one-control-plane") -> Run:
         ],
         faults=[],
     )
-    return run_scenario(Scenario(name="s", topology=shape, experiment=experiment), seed=3)[0]
+    return run_scenario(KUBERNETES, Scenario(name="s", topology=shape, experiment=experiment), seed=3)[0]
 
 
 def test_a_healthy_cluster_agrees() -> None:
@@ -63,5 +64,5 @@ def test_members_with_different_data_fail_the_run(monkeypatch: pytest.MonkeyPatc
     shape = load_topology("etcd-3")
     workloads = [Workload(type="store", clients=3, rate_per_s=10.0, keys=2)]
     experiment = Experiment(name="e", claim="c", topologies=["etcd-3"], duration_s=2.0, workloads=workloads, faults=[])
-    result = run_scenario(Scenario(name="s", topology=shape, experiment=experiment), seed=3)[0].result
+    result = run_scenario(KUBERNETES, Scenario(name="s", topology=shape, experiment=experiment), seed=3)[0].result
     assert result.convicted_by == ["convergence"]

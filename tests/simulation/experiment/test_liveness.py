@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from ha.balancer.backends import Backend, Pool
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history.result import Result
 from ha.spec import Experiment, Fault, Liveness, Scenario, Target, Workload
@@ -36,7 +37,7 @@ def fault(name: str, select: str) -> Fault:
 
 
 def result(case: Scenario) -> Result:
-    return run_scenario(case, seed=1)[0].result
+    return run_scenario(KUBERNETES, case, seed=1)[0].result
 
 
 @pytest.mark.parametrize("name", ["kill", "pause", "partition"])

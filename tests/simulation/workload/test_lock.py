@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history.store import Txn
 from ha.spec import Experiment, Fault, Scenario, Target, Workload
@@ -15,7 +16,9 @@ def test_no_lock_has_two_holders_on_a_store_that_loses_its_leader() -> None:
         workloads=[Workload(type="lock", clients=6, rate_per_s=60.0, keys=2)],
         faults=[Fault(fault="kill", target=Target(select="etcd-leader"), at_s=3.0, for_s=2.0)],
     )
-    run, _ = run_scenario(Scenario(name="s", topology=load_topology("etcd-3"), experiment=experiment), seed=3)
+    run, _ = run_scenario(
+        KUBERNETES, Scenario(name="s", topology=load_topology("etcd-3"), experiment=experiment), seed=3
+    )
     assert run.result.verdict == "pass", run.result.reason
     assert [claim.held for claim in run.result.claims if claim.checker == "locks"] == [True]
     taken = [

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import pytest
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history.store import Put
 from ha.spec import Experiment, Scenario, Workload
@@ -18,7 +19,9 @@ def test_every_key_is_put_once_and_read_back(value_bytes: int) -> None:
         workloads=[Workload(type="put", clients=6, rate_per_s=60.0, value_bytes=value_bytes)],
         faults=[],
     )
-    run, _ = run_scenario(Scenario(name="fill", topology=load_topology("etcd-3"), experiment=experiment), seed=1)
+    run, _ = run_scenario(
+        KUBERNETES, Scenario(name="fill", topology=load_topology("etcd-3"), experiment=experiment), seed=1
+    )
     puts = [o.store.request for o in run.operations if o.store and isinstance(o.store.request, Put)]
     assert len(puts) >= 55
     assert len({put.key for put in puts}) == len({put.value for put in puts}) == len(puts)

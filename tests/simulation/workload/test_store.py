@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.recording import Recording
 from ha.experiment.run import Observed, execute
 from ha.history import Operation
@@ -33,7 +34,7 @@ def run(directory: Path, *, seed: int) -> Observed:
     async def main() -> Observed:
         with Recording(directory) as recording:
             scenario = Scenario(name="s", topology=load_topology("etcd-3"), experiment=experiment)
-            return await execute(scenario, open_world=world, seed=seed, recording=recording)
+            return await execute(KUBERNETES, scenario, open_world=world, seed=seed, recording=recording)
 
     return simulate(main, seed=seed)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history import DeploymentSample
 from ha.history.result import Run
@@ -22,7 +23,7 @@ def run(name: str, fault: Fault, *workloads: Workload, duration_s: float = 8.0) 
         workloads=[WRITES, *workloads],
         faults=[fault],
     )
-    done, _ = run_scenario(Scenario(name="s", topology=load_topology(name), experiment=experiment), seed=3)
+    done, _ = run_scenario(KUBERNETES, Scenario(name="s", topology=load_topology(name), experiment=experiment), seed=3)
     assert done.result.verdict == "pass", done.result.reason
     return done
 

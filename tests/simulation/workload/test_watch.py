@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history.jsonl import decode_watches
 from ha.history.result import Run
@@ -27,7 +28,7 @@ def run(
         faults=[fault],
     )
     done, _ = run_scenario(
-        Scenario(name="s", topology=load_topology(name), experiment=experiment), seed=3, directory=directory
+        KUBERNETES, Scenario(name="s", topology=load_topology(name), experiment=experiment), seed=3, directory=directory
     )
     return done, decode_watches((directory / "watches.jsonl").read_bytes()).items
 

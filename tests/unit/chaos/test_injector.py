@@ -13,20 +13,22 @@ from ha.chaos import Injector, Victim, resolve
 from ha.chaos.faults import ACTIONS
 from ha.chaos.injector import describe
 from ha.cluster.cluster import Cluster
-from ha.cluster.plan import plan
-from ha.cluster.view import NoLeaderSeenError
+from ha.cluster.plan import Plan, plan
+from ha.cluster.view import View
 from ha.experiment.judge import fault_records
 from ha.history import Event, FaultEvent
 from ha.spec import Fault, FaultName, Target, Topology
 from ha.spec.load import load_topology
+from ha.system import NoLeaderSeenError
 from tests.unit.chaos.schedules import SCHEDULES
 from tests.unit.chaos.small_world import SmallWorld
 
 
-class Leaders:
-    """A fake of `ha.cluster.View`."""
+class Leaders(View):
+    """A view whose leaders are given."""
 
-    def __init__(self) -> None:
+    def __init__(self, planned: Plan) -> None:
+        self._plan, self.voters = planned, planned.members
         self.etcd: str | None = "control-plane-2"
         self.leases = {
             "kube-scheduler": "control-plane-3",
@@ -53,7 +55,7 @@ class Bench:
         self.plan = plan(shape, {node: self.world.address(node) for node in nodes}, cluster_token="t")
         self.cluster = Cluster(self.world, self.plan)
         self.events: list[FaultEvent] = []
-        self.leaders = Leaders()
+        self.leaders = Leaders(self.plan)
 
     async def run(
         self, *faults: Fault, load_s: float = 10.0, afterwards: Callable[[], Awaitable[None]] | None = None
@@ -62,7 +64,7 @@ class Bench:
         self.world.log.clear()
         self.injector = Injector(
             self.cluster,
-            self.leaders,  # type: ignore[arg-type]  # tests are not type-checked; the shape is View's
+            self.leaders,
             Random(1),
             emit=self._emit,
             now_s=trio.current_time,

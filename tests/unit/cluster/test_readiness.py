@@ -9,10 +9,11 @@ import pytest
 import trio
 
 from ha import http
-from ha.cluster.cluster import Cluster, NotReadyError
+from ha.cluster.cluster import Cluster
 from ha.cluster.plan import Plan, plan
 from ha.http import Request, Response
 from ha.spec.load import load_topology
+from ha.system import NotReadyError
 from tests.fakes.world import FakeHost, FakeWorld
 from tests.unit.chaos.small_world import SmallWorld
 

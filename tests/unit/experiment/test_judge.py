@@ -9,6 +9,7 @@ import pytest
 
 from ha.check.load import TimerSample
 from ha.cluster.plan import plan
+from ha.cluster.system import KUBERNETES
 from ha.experiment.judge import fault_records, judge
 from ha.experiment.recording import Recording
 from ha.experiment.run import Observed
@@ -92,7 +93,7 @@ def judged(
         recording.event(event)
     nodes = {"control-plane-1": "127.0.0.1", "worker-1": "127.0.0.2", "worker-2": "127.0.0.3"}
     observed = Observed(
-        plan=plan(topology, nodes, cluster_token="t"),
+        nodes=plan(topology, nodes, cluster_token="t").records(),
         ready_s=0.5,
         load_start_s=LOAD[0],
         load_end_s=LOAD[1],
@@ -104,7 +105,9 @@ def judged(
     )
     scenario = Scenario(name="s", topology=topology, experiment=experiment)
     started = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
-    run = judge(scenario, observed, recording, seed=7, started=started, world=world, repeat="ha run x --seed 7")
+    run = judge(
+        KUBERNETES, scenario, observed, recording, seed=7, started=started, world=world, repeat="ha run x --seed 7"
+    )
     assert run.events == sorted(run.events, key=lambda event: event.at_s)
     return run.result
 

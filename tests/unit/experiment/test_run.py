@@ -7,17 +7,18 @@ from pathlib import Path
 import pytest
 import trio
 
-from ha.cluster.cluster import NotReadyError
+from ha.cluster.system import KUBERNETES
 from ha.experiment import environment
 from ha.experiment.recording import Recording
 from ha.experiment.run import execute
 from ha.spec import Experiment, Scenario
 from ha.spec.load import load_topology
+from ha.system import NotReadyError
 from ha.world import World
 
 
 @asynccontextmanager
-async def never_ready(*, nodes: list[str], directory: Path | None, seed: int) -> AsyncIterator[World]:
+async def never_ready(*, nodes: list[str], directory: Path | None, seed: int, network: str) -> AsyncIterator[World]:
     async with trio.open_nursery():  # wraps the error in a group, as the real world does
         raise NotReadyError("not ready after 60 s")
     yield
@@ -32,5 +33,5 @@ async def test_a_cluster_that_does_not_come_up_on_a_busy_machine_gives_that_as_t
     scenario = Scenario(name="s", topology=topology, experiment=experiment)
     monkeypatch.setattr(environment, "excessive_load", lambda: busy)
     with pytest.raises(NotReadyError) as raised:
-        await execute(scenario, open_world=never_ready, seed=1, recording=Recording(None))
+        await execute(KUBERNETES, scenario, open_world=never_ready, seed=1, recording=Recording(None))
     assert str(raised.value).startswith("not ready" if busy is None else f"the machine is too busy ({busy})")

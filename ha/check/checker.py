@@ -1,0 +1,76 @@
+"""What a checker of invariants is, and how its results become claims.
+
+A checker without data returns nothing: without clients that use leases, there is no claim about leases.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import NamedTuple, TypeAlias
+
+from ha import spec
+from ha.check.store_facts import Facts
+from ha.check.violation import Violation
+from ha.history import Event, Operation
+from ha.history.result import Claim, FaultRecord, NodeRecord
+from ha.history.watch import WatchRecord
+
+_SHOWN = 10
+"""Violations of one invariant that a result explains."""
+
+
+class RecordedRun(NamedTuple):
+    """Everything that a checker may read."""
+
+    scenario: spec.Scenario
+    nodes: Sequence[NodeRecord]
+    operations: Sequence[Operation]
+    final_reads: Sequence[Operation]
+    watches: Sequence[WatchRecord]
+    events: Sequence[Event]
+    faults: Sequence[FaultRecord]
+    facts: Facts
+    """About the operations on a store with etcd's API."""
+    is_recovered: bool
+    monitored: Sequence[Violation] | None
+    """What monitors found. None: the run was not simulated."""
+
+
+class CheckResult(NamedTuple):
+    """The violations of one invariant."""
+
+    checker: spec.Checker
+    invariant: str
+    violations: Sequence[Violation]
+    inconclusive_reason: str = ""
+    """Why the absence of violations proves nothing. Empty: it is a proof."""
+
+
+Checker: TypeAlias = Callable[[RecordedRun], Iterable[CheckResult]]
+
+
+def check(checkers: Iterable[Checker], run: RecordedRun, *, is_overloaded: bool) -> tuple[list[Claim], list[str]]:
+    """Return one claim for each invariant, and sentences that explain the violations.
+
+    `is_overloaded`: the machine was too busy, so violations that may only be late do not count.
+    """
+    claims, explanation = [], []
+    for result in (result for checker in checkers for result in checker(run)):
+        counted = [violation for violation in result.violations if not (is_overloaded and violation.overdue)]
+        claims.append(_claim(result, counted))
+        explanation += [f"{result.checker}: {violation}" for violation in counted[:_SHOWN]]
+    return claims, explanation
+
+
+def _claim(result: CheckResult, violations: Sequence[Violation]) -> Claim:
+    held: bool | None
+    at_s = None
+    if violations:
+        at_s = violations[0].at_s
+        more = f", and {len(violations) - 1} more like it" if violations[1:] else ""
+        held, measured = False, violations[0].reason + more
+    elif result.violations:
+        held, measured = None, f"too late on a busy machine: {result.violations[0].reason}"
+    else:
+        held, measured = None if result.inconclusive_reason else True, result.inconclusive_reason or "no violation"
+    return Claim(checker=result.checker, expectation=result.invariant, measured=measured, held=held, at_s=at_s)

@@ -1,0 +1,36 @@
+"""Kubernetes as a `ha.system.System`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
+
+from ha.cluster.cluster import PROGRAMS, Cluster
+from ha.cluster.hiccups import hiccups
+from ha.cluster.invariants import CHECKERS, has_monitors
+from ha.cluster.monitors import monitored
+from ha.cluster.small_buffers import small_buffers
+from ha.mutants import planted
+from ha.spec import Scenario
+from ha.system import Findings, System
+from ha.world import Random
+
+
+class _Kubernetes:
+    programs = PROGRAMS
+    checkers = CHECKERS
+    deploy = Cluster.deploy
+
+    @contextmanager
+    def instrument(self, scenario: Scenario, findings: Findings, random: Callable[[], Random]) -> Iterator[None]:
+        internals = scenario.experiment.internals
+        with (
+            planted(scenario.mutant),
+            small_buffers() if "small-buffers" in internals else nullcontext(),
+            hiccups(random) if "hiccups" in internals else nullcontext(),
+            monitored(findings) if has_monitors(scenario) else nullcontext(),
+        ):
+            yield
+
+
+KUBERNETES: System = _Kubernetes()

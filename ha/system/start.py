@@ -1,0 +1,67 @@
+"""Starts a system, for runs, benchmarks and ``ha up``."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+
+import trio
+
+from ha.history import ComponentExit
+from ha.system.protocols import EventLog, Running
+from ha.world import Host, World
+
+_POLL_MIN_S = 0.02
+_POLL_MAX_S = 0.5
+_POLL_SHARE = 0.05
+"""The poll interval is this share of the time waited so far."""
+
+
+class NotReadyError(Exception):
+    """The system was not ready in time. The message lists what was missing."""
+
+
+@asynccontextmanager
+async def bring_up(
+    running: Running,
+    client: str,
+    log: EventLog | None = None,
+    *,
+    poll_s: float = 0.1,
+    on_wait: Callable[[str], None] = lambda _: None,
+) -> AsyncIterator[Host]:
+    """Boot all nodes, wait until they are ready, and supervise them during the body. Raises NotReadyError.
+
+    Yields a host with the name `client` and the credentials of the system. With a `log`, the system is observed.
+    """
+    supervisor = running.supervisor
+    async with supervisor.world.client(client, running.credentials) as host, trio.open_nursery() as nursery:
+        await nursery.start(supervisor.supervise)
+        if log is not None:
+            nursery.start_soon(_record_exits, supervisor.world, log)
+            nursery.start_soon(running.observe, host, log, poll_s)
+        await supervisor.boot_all()
+        await running.wait_ready(host, timeout_s=running.ready_limit_s, on_wait=on_wait)
+        yield host
+        nursery.cancel_scope.cancel()
+
+
+async def poll_ready(
+    probe: Callable[[], Awaitable[list[str]]], timeout_s: float, on_wait: Callable[[str], None]
+) -> None:
+    """Wait until `probe` returns no problem. `on_wait` is called with the first problem. Raises NotReadyError."""
+    problems, started_s = ["the cluster did not respond at all"], trio.current_time()
+    with trio.move_on_after(timeout_s):
+        while problems := await probe():
+            on_wait(problems[0])
+            waited_s = trio.current_time() - started_s
+            await trio.sleep(min(max(_POLL_MIN_S, waited_s * _POLL_SHARE), _POLL_MAX_S))
+        return
+    raise NotReadyError(f"not ready after {timeout_s:g} s: " + "; ".join(problems))
+
+
+async def _record_exits(world: World, log: EventLog) -> None:
+    async for node, end in world.exits():
+        log.event(
+            ComponentExit(at_s=log.now_s(), node=node, process=end.name, pid=end.pid, code=end.code, signal=end.signal)
+        )

@@ -1,0 +1,163 @@
+"""Boots the nodes of a system, signals their processes, and switches them off.
+
+The supervisor is the init system of each node: it starts the first process and restarts it when it exits, as systemd
+does with ``Restart=always``. The first process starts any others. A node that was switched off stays off until it is
+booted.
+
+Faults keep processes paused or down with `hold` and `release`. All faults share these holds (`ha.world.holds`), so the
+end of one fault does not end another.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from math import inf
+
+import msgspec
+import trio
+
+from ha.history.result import NodeRecord
+from ha.world import Evidence, HoldKind, Holds, NotAttestedError, ProcessInfo, Signal, World
+
+
+class NodePlan(msgspec.Struct, frozen=True, kw_only=True):
+    """One node: its first process, and the components that will run on it."""
+
+    name: str
+    role: str
+    address: str
+    process: str
+    program: str
+    config: bytes
+    components: list[str]
+
+    def record(self) -> NodeRecord:
+        """Return the node as results describe it."""
+        return NodeRecord(name=self.name, role=self.role, address=self.address, components=self.components)
+
+
+class Supervisor:
+    """Boots and stops nodes. `supervise` must run as long as they do.
+
+    A first process is restarted after `backoff_s`, any other process after at most `backoff_max_s`.
+    """
+
+    def __init__(self, world: World, nodes: Mapping[str, NodePlan], *, backoff_s: float, backoff_max_s: float) -> None:
+        self.world = world
+        self.nodes = nodes
+        self.backoff_max_s = backoff_max_s
+        self._backoff_s = backoff_s
+        self._off = set(nodes)
+        self._holds = dict.fromkeys(nodes, Holds())
+
+    def records(self) -> list[NodeRecord]:
+        return [node.record() for node in self.nodes.values()]
+
+    async def boot(self, node: str) -> ProcessInfo:
+        """Switch a node on. Returns its first process."""
+        spec = self.nodes[node]
+        process = await self.world.boot(node, spec.process, spec.program, spec.config)
+        if not self._holds[node].keep("down", None):  # else a fault has switched it off meanwhile
+            self._off.discard(node)
+        return process
+
+    async def boot_all(self) -> None:
+        """Boot all nodes concurrently."""
+        async with trio.open_nursery() as nursery:
+            for node in self.nodes:
+                nursery.start_soon(self.boot, node)
+
+    async def power_off(self, node: str) -> Evidence:
+        """Kill all processes of a node at once, as a power failure does."""
+        self._off.add(node)
+        return await self.world.signal(node, "kill")
+
+    async def shut_down(self, node: str, *, process: str | None = None, grace_s: float = inf) -> Evidence:
+        """Terminate all processes of a node, or one. Raises LookupError when none is running.
+
+        Kills those that do not exit within `grace_s` or the limit of `World.signal`. Kills paused ones at once, because
+        they cannot handle SIGTERM.
+        """
+        if process is None:
+            self._off.add(node)  # first, so that the first process is not restarted
+        running = await self._pids(node, process)
+        if not running:
+            raise LookupError(f"no process {process!r} runs on {node}" if process else f"no process runs on {node}")
+        killed = [name for name in running if self._holds[node].keep("paused", name)]
+        await self._kill(node, killed)
+        if len(killed) < len(running):
+            with trio.move_on_after(grace_s), suppress(NotAttestedError, LookupError):  # the process table decides
+                await self.world.signal(node, "terminate", process=process)
+        left = [name for name, pid in (await self._pids(node, process)).items() if not process or pid == running[name]]
+        await self._kill(node, left)
+        return {"signal": "SIGKILL" if killed or left else "SIGTERM", "exited": running}
+
+    async def _pids(self, node: str, process: str | None) -> dict[str, int]:
+        return {info.name: info.pid for info in await self.world.processes(node) if process in (None, info.name)}
+
+    async def _kill(self, node: str, processes: Collection[str]) -> None:
+        for process in processes:
+            with suppress(LookupError):  # it has exited meanwhile
+                await self.world.signal(node, "kill", process=process)
+
+    async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
+        """Signal one process of a node, or all of them. See `World.signal`."""
+        return await self.world.signal(node, signal, process=process)
+
+    async def supervise(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Restart the first process of a node when it exits, after the configured back-off."""
+        exits = self.world.exits()
+        task_status.started()
+        async with trio.open_nursery() as nursery:
+            async for node, exited in exits:
+                if node in self.nodes and exited.name == self.nodes[node].process and node not in self._off:
+                    nursery.start_soon(self._restart, node)
+
+    async def _restart(self, node: str) -> None:
+        spec = self.nodes[node]
+        await trio.sleep(self._backoff_s)
+        running = {process.name for process in await self.world.processes(node)}
+        if node not in self._off and spec.process not in running:
+            with suppress(ValueError):  # a fault keeps it down, or another boot has started it meanwhile
+                await self.world.boot(node, spec.process, spec.program, spec.config)
+
+    # --- holds
+
+    async def hold(self, kind: HoldKind, node: str, process: str | None) -> None:
+        """Place a hold on a process, or with None on a node. The caller then signals the processes that run."""
+        self._holds[node] = self._holds[node].added(kind, process)
+        await self.world.set_holds(node, self._holds[node])
+
+    async def release(self, kind: HoldKind, node: str, process: str | None) -> Evidence:
+        """Release one hold. Resume or boot what no other hold covers. The first process starts the others."""
+        self._holds[node] = self._holds[node].released(kind, process)
+        await self.world.set_holds(node, self._holds[node])
+        if self._holds[node].keep(kind, process):
+            return {"still": f"{kind} by another fault"}
+        if kind == "paused":
+            try:
+                return await self.world.signal(node, "resume", process=process)
+            except LookupError:
+                return {"still": "down"}
+        return await self._start_first(node) if process in (None, self.nodes[node].process) else {}
+
+    async def _start_first(self, node: str) -> Evidence:
+        """Start the first process of a node, unless it runs or is held down."""
+        name = self.nodes[node].process
+        try:
+            started = await self.boot(node)
+        except ValueError:
+            if self._holds[node].keep("down", name):
+                return {"still": "down by another fault"}
+            running = await self._pids(node, name)
+            if not running:
+                raise
+            self._off.discard(node)
+            return {"booted": running}
+        return {"booted": {started.name: started.pid}}
+
+    def is_held(self, node: str, process: str | None) -> bool:
+        """Report whether a hold keeps a process from starting to run: its own, or one on the first process."""
+        names = (process, self.nodes[node].process)
+        return any(self._holds[node].keep(kind, name) for kind in ("paused", "down") for name in names)
