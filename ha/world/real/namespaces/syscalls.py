@@ -57,6 +57,7 @@ def enter_namespaces() -> None:
         os._exit(1)
     os.close(parent)
     with step("mount /proc"):
+        unshare(MOUNT)  # the parent is not in the new /proc, so it keeps the old one
         _call("mount", None, b"/", None, ctypes.c_ulong(_MS_REC | _MS_SLAVE), None)
         _call("mount", b"proc", b"/proc", b"proc", ctypes.c_ulong(_MS_NOSUID_NODEV_NOEXEC), None)
 
