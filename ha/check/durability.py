@@ -8,6 +8,7 @@ An acknowledged write is lost if the final read of its key
 * finds nothing, and no deletion may explain that,
 * finds a lower revision than that of the write: the store went back,
 * finds a value that no recorded write can have written at that revision,
+* in a store without revisions: finds the value of a write that was complete before this one began,
 
 or if a cas replaced the write without having seen it (a lost update). A write that a later one replaced is not lost. A
 key without a final read is *unverified*: its writes are neither lost nor safe.
@@ -19,6 +20,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from math import inf
 
 from ha.check.describe import describe, show
 from ha.history import Operation
@@ -56,7 +58,7 @@ def lost_writes(operations: Sequence[Operation], final_reads: Sequence[Operation
     keys = _by_key(operations)
     lost = {id(found.write): found for key in keys.values() for found in _lost_updates(key)}
     for final in final_reads:
-        if _is_answered(final) and final.key in keys:
+        if final.key in keys and _is_answered(keys[final.key], final):
             for found in _missing(keys[final.key], final):
                 lost.setdefault(id(found.write), found)
     return sorted(lost.values(), key=lambda found: (found.write.invoked_s, found.write.key))
@@ -64,12 +66,15 @@ def lost_writes(operations: Sequence[Operation], final_reads: Sequence[Operation
 
 def unverified_keys(operations: Sequence[Operation], final_reads: Sequence[Operation]) -> list[str]:
     """Keys with an acknowledged write and without a final read, sorted."""
-    verified = {final.key for final in final_reads if _is_answered(final)}
-    return sorted(name for name, key in _by_key(operations).items() if key.acknowledged and name not in verified)
+    keys = _by_key(operations)
+    verified = {final.key for final in final_reads if final.key in keys and _is_answered(keys[final.key], final)}
+    return sorted(name for name, key in keys.items() if key.acknowledged and name not in verified)
 
 
-def _is_answered(final: Operation) -> bool:
-    return final.type == "read" and final.outcome == "ok" and final.revision is not None
+def _is_answered(key: _Key, final: Operation) -> bool:
+    """Report whether a read shows the state of its key. It needs a revision if the store has revisions."""
+    is_complete = final.revision is not None or all(write.revision is None for write in key.acknowledged)
+    return final.type == "read" and final.outcome == "ok" and is_complete
 
 
 def _by_key(operations: Sequence[Operation]) -> dict[str, _Key]:
@@ -89,6 +94,8 @@ def _by_key(operations: Sequence[Operation]) -> dict[str, _Key]:
 
 def _missing(key: _Key, final: Operation) -> list[LostWrite]:
     """The writes that a final read shows to be lost."""
+    if final.revision is None and final.value is not None:
+        return _missing_by_value(key, final)
     if not final.revision:
         return [
             LostWrite(write, final, "acknowledged, then gone")
@@ -107,6 +114,17 @@ def _missing(key: _Key, final: Operation) -> list[LostWrite]:
             latest = max(before, key=lambda write: (write.revision or 0, write.invoked_s))
             lost.append(LostWrite(latest, final, f"replaced at revision {seen} by a value that no client wrote there"))
     return lost
+
+
+def _missing_by_value(key: _Key, final: Operation) -> list[LostWrite]:
+    """The writes that began after every write of the final value was complete."""
+    if any(write.value in (None, final.value) for write in key.unknown):
+        return []  # it may have been applied last
+    ends_s = [write.completed_s or inf for write in key.acknowledged if write.value in (None, final.value)]
+    reason = "replaced by an older value" if ends_s else "replaced by a value that no client wrote"
+    return [
+        LostWrite(write, final, reason) for write in key.acknowledged if write.invoked_s > max(ends_s, default=-inf)
+    ]
 
 
 def _may_delete(deletion: Operation, write: Operation) -> bool:

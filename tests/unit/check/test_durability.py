@@ -89,3 +89,22 @@ def test_counterexample_shows_the_write_and_the_read_that_missed_it():
     written, missed = lost.counterexample()
     assert (written.guilty, missed.guilty) == (False, True)
     assert missed.what.startswith("read a -> ")
+
+
+def test_without_revisions_a_write_is_lost_if_the_final_value_is_certainly_older():
+    old, concurrent, new = write("a", "1", None, 0, 2), write("a", "2", None, 1, 3), write("a", "3", None, 4, 5)
+    writes = [old, concurrent, new, unknown("write", "a", "4", 0, 1)]
+
+    def lost_if(value):
+        final = read("a", value, None, 9, 10)
+        assert unverified_keys(writes, [final]) == []
+        return [one for one, _ in lost(writes, final)]
+
+    assert lost_if("3") == lost_if("4") == []
+    assert lost_if("1") == lost_if("2") == [new]
+    assert lost_if(None) == lost_if("never written") == [old, concurrent, new]
+
+
+def test_in_a_store_with_revisions_a_final_read_without_one_proves_nothing():
+    writes, final = [create("a", "1", 5, 0, 1)], read("a", None, None, 9, 10)
+    assert (lost(writes, final), unverified_keys(writes, [final])) == ([], ["a"])
