@@ -33,16 +33,16 @@ _Figures = dict[str, _Phases]
 
 def _run(spec: BringUp, session: Session[_Figures]) -> None:
     for i, name in session.pending():
-        shapes = {_OURS: spec.shape(name), _ETCD: with_real_etcd(spec.shape(name), name)}
+        topologies = {_OURS: spec.shape(name), _ETCD: with_real_etcd(spec.shape(name), name)}
         found = {
-            side: _bring_up(shapes[side], session.directory / f"{shapes[side].name}-{i + 1}" / side)
+            side: _bring_up(topologies[side], session.directory / f"{topologies[side].name}-{i + 1}" / side)
             for side in rotated((_OURS, _ETCD), i)
         }
         session.record(i, name, found)
         session.listener.note(f"ours {found[_OURS][_READY]:.2f} s, with etcd {found[_ETCD][_READY]:.2f} s")
 
 
-def _bring_up(shape: Topology, directory: Path) -> _Phases:
+def _bring_up(topology: Topology, directory: Path) -> _Phases:
     seen: dict[str, dict[str, float]] = {_STORE: {}, _API_SERVERS: {}, _NODES: {}}
 
     def see(event: Event) -> None:
@@ -56,7 +56,7 @@ def _bring_up(shape: Topology, directory: Path) -> _Phases:
 
     async def main() -> float:
         with unwrapped_errors():
-            async with running_cluster(shape, directory, emit=see) as up:
+            async with running_cluster(topology, directory, emit=see) as up:
                 return up.ready_s
 
     try:

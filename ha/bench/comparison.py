@@ -135,28 +135,28 @@ def compare(
     if not interrupted:
         _check_results(spec.shapes, runs)
     rows = [_row(spec, failure) for failure in spec.failures]
-    shape = spec.shapes[0]
+    topology = spec.shapes[0]
     return ComparisonResult(
         name=spec.name,
         question=spec.question,
-        topologies=[_describe(shape, name) for shape, name in zip(spec.shapes, spec.topology_names, strict=True)],
+        topologies=[_describe(topology, name) for topology, name in zip(spec.shapes, spec.topology_names, strict=True)],
         rows=rows,
         rounds=spec.rounds,
         runs=runs,
         undisturbed=[run for figures in found for run in figures.undisturbed],
         other_runs=[run for figures in found for run in figures.other_runs],
-        differences=list(_differences(rows, runs, [shape.name for shape in spec.shapes])),
+        differences=list(_differences(rows, runs, [topology.name for topology in spec.shapes])),
         pairs=[pairs for figures in found for pairs in figures.pairs],
-        reliability=[_reliability(shape, group) for shape in spec.shapes for group in _GROUPS],
+        reliability=[_reliability(topology, group) for topology in spec.shapes for group in _GROUPS],
         machine_down=_MACHINE_DOWN,
         repair_s=_REPAIR_S,
         world=spec.world,
-        engine=shape.etcd.engine,
-        timings=shape.timings_name,
-        timings_s=msgspec.structs.asdict(shape.timings),
+        engine=topology.etcd.engine,
+        timings=topology.timings_name,
+        timings_s=msgspec.structs.asdict(topology.timings),
         pace=spec.pace,
         machine=environment.machine(),
-        versions=environment.versions(shape),
+        versions=environment.versions(topology),
         commit=commit,
         started=started.isoformat(timespec="seconds").replace("+00:00", "Z"),
         duration_s=round((datetime.now(UTC) - started).total_seconds(), 3),
@@ -177,17 +177,17 @@ def _relative_to(directory: Path, run: FailureRun) -> FailureRun:
 
 def _real_steps(spec: Comparison) -> Iterator[_Step]:
     for i in range(spec.rounds):
-        shapes, rounds = rotated(spec.shapes, i), range(i, i + 1)
+        topologies, rounds = rotated(spec.shapes, i), range(i, i + 1)
         if i < spec.first_short_round:
-            undisturbed = [_undisturbed_scenario(spec, shape) for shape in shapes]
-            yield from (_Step(rounds, [scenario]) for scenario in [*undisturbed, *_scenarios(spec, shapes)])
+            undisturbed = [_undisturbed_scenario(spec, topology) for topology in topologies]
+            yield from (_Step(rounds, [scenario]) for scenario in [*undisturbed, *_scenarios(spec, topologies)])
         else:
-            yield from (_Step(rounds, _scenarios(spec, [shape]), is_short=True) for shape in shapes)
+            yield from (_Step(rounds, _scenarios(spec, [topology]), is_short=True) for topology in topologies)
 
 
 def _simulated_steps(spec: Comparison) -> Iterator[_Step]:
     """There are no undisturbed runs, because virtual time has no throughput."""
-    by_topology = [_scenarios(spec, [shape]) for shape in spec.shapes]
+    by_topology = [_scenarios(spec, [topology]) for topology in spec.shapes]
     for i in range(spec.first_short_round):
         yield from (_Step(range(i, i + 1), scenarios) for scenarios in by_topology)
     for i in range(spec.first_short_round, spec.rounds, _ROUNDS_PER_BOOT):
@@ -195,28 +195,28 @@ def _simulated_steps(spec: Comparison) -> Iterator[_Step]:
         yield from (_Step(rounds, scenarios, is_short=True) for scenarios in by_topology)
 
 
-def _scenarios(spec: Comparison, shapes: Sequence[Topology]) -> list[Scenario]:
+def _scenarios(spec: Comparison, topologies: Sequence[Topology]) -> list[Scenario]:
     """Return the scenarios of all failures that can be injected. Rows with the same experiment share one."""
     scenarios = [
-        spec.scenario(shape, failure)
+        spec.scenario(topology, failure)
         for failure in spec.failures
-        for shape in shapes
-        if spec.obstacle(shape, failure) is None
+        for topology in topologies
+        if spec.obstacle(topology, failure) is None
     ]
     return list({scenario.name: scenario for scenario in scenarios}.values())
 
 
-def _undisturbed_scenario(spec: Comparison, shape: Topology) -> Scenario:
+def _undisturbed_scenario(spec: Comparison, topology: Topology) -> Scenario:
     experiment = Experiment(
         name=_UNDISTURBED,
         claim="Nothing fails.",
-        topologies=[shape.name],
+        topologies=[topology.name],
         duration_s=_UNDISTURBED_S,
         workloads=_UNDISTURBED_LOAD,
         faults=[],
     )
     return Scenario(
-        name=f"{_UNDISTURBED}-on-{shape.name}"[:63], topology=shape, experiment=experiment, world=spec.world
+        name=f"{_UNDISTURBED}-on-{topology.name}"[:63], topology=topology, experiment=experiment, world=spec.world
     )
 
 
@@ -294,11 +294,11 @@ def _simulate(step: _Step) -> _Figures:
         return _without_result(step, str(error))
 
 
-def _run_last_step(session: Session[_Figures], shapes: Sequence[Topology]) -> None:
+def _run_last_step(session: Session[_Figures], topologies: Sequence[Topology]) -> None:
     session.listener.step(session.done, session.total, _LAST_STEP)
     with process_pool(session.jobs) as pool:
         others = pool.map_async(_simulate_other, _OTHER_EXPERIMENTS)
-        pairs = machine_pairs.simulate(shapes, pool)
+        pairs = machine_pairs.simulate(topologies, pool)
         session.record(0, _LAST_STEP, _Figures(pairs=pairs, other_runs=others.get()))
 
 
@@ -347,25 +347,25 @@ def _undisturbed(step: _Step, result: Result) -> UndisturbedRun:
 # ---- the result
 
 
-def _describe(shape: Topology, source: str) -> ComparedTopology:
-    machines: dict[str, int] = {role: shape.count(role) for role in ROLES if shape.count(role)}
-    return ComparedTopology(name=shape.name, source=source, etcd=shape.etcd.topology, machines=machines)
+def _describe(topology: Topology, source: str) -> ComparedTopology:
+    machines: dict[str, int] = {role: topology.count(role) for role in ROLES if topology.count(role)}
+    return ComparedTopology(name=topology.name, source=source, etcd=topology.etcd.topology, machines=machines)
 
 
 def _row(spec: Comparison, failure: ComparedFailure) -> ComparedRow:
-    obstacles = {shape.name: spec.obstacle(shape, failure) for shape in spec.shapes}
+    obstacles = {topology.name: spec.obstacle(topology, failure) for topology in spec.shapes}
     return ComparedRow(
         title=failure.title,
-        experiments={shape.name: spec.scenario(shape, failure).experiment.name for shape in spec.shapes},
+        experiments={topology.name: spec.scenario(topology, failure).experiment.name for topology in spec.shapes},
         obstacles={name: reason for name, reason in obstacles.items() if reason is not None},
     )
 
 
-def _reliability(shape: Topology, group: str) -> Reliability:
-    share = reliability.probability(shape, group, _MACHINE_DOWN)
-    simulated = reliability.simulated_share(shape, group, machine_down=_MACHINE_DOWN, repair_s=_REPAIR_S, seed=1)
+def _reliability(topology: Topology, group: str) -> Reliability:
+    share = reliability.probability(topology, group, _MACHINE_DOWN)
+    simulated = reliability.simulated_share(topology, group, machine_down=_MACHINE_DOWN, repair_s=_REPAIR_S, seed=1)
     return Reliability(
-        topology=shape.name,
+        topology=topology.name,
         group=group,
         probability=share,
         down_s_per_year=share * reliability.SECONDS_PER_YEAR,
@@ -404,9 +404,9 @@ def _longest_s(runs: Sequence[FailureRun], topology: str, experiment: str) -> di
     return found
 
 
-def _check_results(shapes: Sequence[Topology], runs: Sequence[FailureRun]) -> None:
+def _check_results(topologies: Sequence[Topology], runs: Sequence[FailureRun]) -> None:
     """Raises CannotMeasureError if no run of a topology has a result."""
-    for shape in shapes:
-        own = [run for run in runs if run.topology == shape.name]
+    for topology in topologies:
+        own = [run for run in runs if run.topology == topology.name]
         if not any(run.outages for run in own):
-            raise CannotMeasureError(f"no run on {shape.name} has a result: {own[0].reason}")
+            raise CannotMeasureError(f"no run on {topology.name} has a result: {own[0].reason}")

@@ -29,42 +29,42 @@ _LOAD = [
 _simulator = BranchingSimulator(KUBERNETES)
 
 
-def simulate(shapes: Sequence[Topology], pool: Pool) -> list[MachinePairs]:
+def simulate(topologies: Sequence[Topology], pool: Pool) -> list[MachinePairs]:
     """Simulate all pairs of all topologies."""
-    simulated = [_simulated(shape) for shape in shapes]
-    machines = [[name for name, role in shape.node_roles.items() if role != "worker"] for shape in simulated]
+    simulated = [_simulated(topology) for topology in topologies]
+    machines = [[name for name, role in topology.node_roles.items() if role != "worker"] for topology in simulated]
     tasks = [
-        (shape, pair)
-        for shape, names in zip(simulated, machines, strict=True)
+        (topology, pair)
+        for topology, names in zip(simulated, machines, strict=True)
         for pair in combinations_with_replacement(names, 2)
     ]
-    found: dict[str, list[PairOutcome]] = {shape.name: [] for shape in shapes}
-    for (shape, _), outcome in zip(tasks, pool.imap(_lose, tasks), strict=True):
-        found[shape.name].append(outcome)
+    found: dict[str, list[PairOutcome]] = {topology.name: [] for topology in topologies}
+    for (topology, _), outcome in zip(tasks, pool.imap(_lose, tasks), strict=True):
+        found[topology.name].append(outcome)
     return [
-        MachinePairs(topology=shape.name, machines=names, outcomes=found[shape.name])
-        for shape, names in zip(shapes, machines, strict=True)
+        MachinePairs(topology=topology.name, machines=names, outcomes=found[topology.name])
+        for topology, names in zip(topologies, machines, strict=True)
     ]
 
 
-def _simulated(shape: Topology) -> Topology:
+def _simulated(topology: Topology) -> Topology:
     """The same machines with programs and timings for a quick simulation."""
-    return override_topology(shape, engine="pysyncobj", load_balancer="embedded", timings="fast")
+    return override_topology(topology, engine="pysyncobj", load_balancer="embedded", timings="fast")
 
 
 def _lose(task: tuple[Topology, tuple[str, str]]) -> PairOutcome:
-    shape, pair = task
+    topology, pair = task
     duration_s = _KILL_S + _TAKEOVER_S + _OBSERVED_S
     experiment = Experiment(
         name="lose-pair",
         claim="None.",
-        topologies=[shape.name],
+        topologies=[topology.name],
         duration_s=duration_s,
         workloads=_LOAD,
         observe_s=1.0,  # only the operations count
         faults=[Fault(fault="kill", target=Target(select=node), at_s=_KILL_S) for node in dict.fromkeys(pair)],
     )
-    run = _simulator.run(Scenario(name="lose-pair", topology=shape, experiment=experiment), seed=1)
+    run = _simulator.run(Scenario(name="lose-pair", topology=topology, experiment=experiment), seed=1)
     end_s = max(fault.injected_s for fault in run.result.faults) + _TAKEOVER_S + _OBSERVED_S
     works = dict.fromkeys(sorted({group_of(one) for one in run.operations}), False)
     for one in run.operations:

@@ -49,21 +49,21 @@ _Figures = dict[str, dict[str, _Sizes]]
 
 
 def _run(spec: Memory, session: Session[_Figures]) -> None:
-    shapes = {_OURS: spec.shape, _ETCD: with_real_etcd(spec.shape, spec.topology)}
+    topologies = {_OURS: spec.shape, _ETCD: with_real_etcd(spec.shape, spec.topology)}
     for i, case in session.pending():
         found: _Figures = {}
         for side in rotated((_OURS, _ETCD), i):
-            found[side] = _measure(spec, shapes[side], session.directory / f"{i + 1}" / side.replace(" ", "-"))
+            found[side] = _measure(spec, topologies[side], session.directory / f"{i + 1}" / side.replace(" ", "-"))
             sizes = ", ".join(f"{state} {sizes[_WHOLE]:.0f} MiB" for state, sizes in found[side].items())
             session.listener.note(f"{side}: {sizes}")
         session.record(i, case, found)
 
 
-def _measure(spec: Memory, shape: Topology, directory: Path) -> dict[str, _Sizes]:
+def _measure(spec: Memory, topology: Topology, directory: Path) -> dict[str, _Sizes]:
 
     async def main() -> dict[str, _Sizes]:
         with unwrapped_errors():
-            async with running_cluster(shape, directory) as up:
+            async with running_cluster(topology, directory) as up:
                 idle = await up.world.memory_bytes()
                 await _fill(up, spec)
                 return {_IDLE: _by_kind(idle), _FULL: _by_kind(await up.world.memory_bytes())}

@@ -22,11 +22,12 @@ from msgspec.structs import replace
 
 from ha.bench.measure import Measure, Measured, Session, row
 from ha.bench.pool import process_pool
-from ha.fuzz import tasks, trial
+from ha.fuzz import trial
 from ha.fuzz.cases import draw_root
 from ha.fuzz.frontier import Frontier
 from ha.fuzz.schedules import Schedules
-from ha.fuzz.tasks import CYCLE, Explored, Finding, Space
+from ha.fuzz.search import explore, shrink
+from ha.fuzz.tasks import CYCLE, Finding, Space, TreeResult
 from ha.history.benchmark import FigureTable
 from ha.spec import MutantName, Mutants
 from ha.world import Random
@@ -63,8 +64,8 @@ class _Figures(msgspec.Struct, frozen=True):
 def _measure(task: _Task) -> tuple[_Task, _Figures]:
     frontier = Frontier(task.space)
 
-    def grow_tree(seed: int) -> Explored:
-        explored = tasks.explore(task.space, seed, frontier.take_root(seed))
+    def grow_tree(seed: int) -> TreeResult:
+        explored = explore(task.space, seed, frontier.take_root(seed))
         frontier.add(explored)
         return explored
 
@@ -72,11 +73,11 @@ def _measure(task: _Task) -> tuple[_Task, _Figures]:
     if task.round > 0:
         return task, _Figures(branching, None, None)
     whole_runs, _ = _search(task, partial(_run_whole, task.space), min(task.within_s, _REFERENCE_LIMIT_S))
-    faults = None if finding is None else len(tasks.shrink(finding, task.shrink_s).scenario.experiment.faults)
+    faults = None if finding is None else len(shrink(finding, task.shrink_s).scenario.experiment.faults)
     return task, _Figures(branching, whole_runs, faults)
 
 
-def _search(task: _Task, explore: Callable[[int], Explored], limit_s: float) -> tuple[_Search, Finding | None]:
+def _search(task: _Task, explore: Callable[[int], TreeResult], limit_s: float) -> tuple[_Search, Finding | None]:
     seeds = count(CYCLE * Random(f"{task.mutant}/{task.round}").getrandbits(28))
     begun_s, cases, virtual_s = _processor_s(), 0, 0.0
     while True:
@@ -90,15 +91,19 @@ def _search(task: _Task, explore: Callable[[int], Explored], limit_s: float) -> 
             return _Search(cases, virtual_s, spent_s, []), None
 
 
-def _run_whole(space: Space, seed: int) -> Explored:
+def _run_whole(space: Space, seed: int) -> TreeResult:
     path = draw_root(space, seed)
-    path = replace(path, past=replace(path.past, experiment=replace(path.past.experiment, internals=[])))
-    schedules = Schedules(Random(seed), path.past.topology)
+    path = replace(
+        path, base_scenario=replace(path.base_scenario, experiment=replace(path.base_scenario.experiment, internals=[]))
+    )
+    schedules = Schedules(Random(seed), path.base_scenario.topology)
     for _ in range(_DISTURBANCES):
         path = schedules.wait(schedules.disturb(path))
     path = schedules.lose_minority(schedules.lose_pods(path) or path)
     judged = trial.heal(None, path)
-    return Explored(cases=[path], virtual_s=judged.duration_s, finding=Finding(judged=judged) if judged.kinds else None)
+    return TreeResult(
+        cases=[path], virtual_s=judged.duration_s, finding=Finding(judged=judged) if judged.kinds else None
+    )
 
 
 def _processor_s() -> float:

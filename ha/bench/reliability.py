@@ -22,23 +22,23 @@ _YEARS = 50_000
 """Length of the Monte Carlo simulation."""
 
 
-def is_stopped(shape: Topology, group: str, control_planes_down: int, members_down: int) -> bool:
+def is_stopped(topology: Topology, group: str, control_planes_down: int, members_down: int) -> bool:
     """Return whether an operation group is stopped while these numbers of machines are down.
 
     `members_down` is ignored with stacked etcd, where the members are on the control planes. Cached reads need an API
     server. Everything else that uses the API needs a quorum of etcd as well.
     """
-    if shape.etcd.topology == "stacked":
+    if topology.etcd.topology == "stacked":
         members_down = control_planes_down
-    if control_planes_down >= shape.count("control-plane"):
+    if control_planes_down >= topology.count("control-plane"):
         return True
-    members = shape.count(shape.etcd_role)
+    members = topology.count(topology.etcd_role)
     return group != "cached-read" and members - members_down < members // 2 + 1
 
 
-def probability(shape: Topology, group: str, machine_down: float) -> float:
+def probability(topology: Topology, group: str, machine_down: float) -> float:
     """Return the probability that a group is stopped when each machine is down with probability `machine_down`."""
-    control_planes, members = shape.count("control-plane"), _own_machines(shape)
+    control_planes, members = topology.count("control-plane"), _own_machines(topology)
 
     def exactly(down: int, of: int) -> float:
         return comb(of, down) * machine_down**down * (1 - machine_down) ** (of - down)
@@ -47,11 +47,11 @@ def probability(shape: Topology, group: str, machine_down: float) -> float:
         exactly(i, control_planes) * exactly(j, members)
         for i in range(control_planes + 1)
         for j in range(members + 1)
-        if is_stopped(shape, group, i, j)
+        if is_stopped(topology, group, i, j)
     )
 
 
-def simulated_share(shape: Topology, group: str, *, machine_down: float, repair_s: float, seed: int) -> float:
+def simulated_share(topology: Topology, group: str, *, machine_down: float, repair_s: float, seed: int) -> float:
     """Simulate machines that fail and return at random times. Returns the share of time for which a group is stopped.
 
     `repair_s`: the mean time until a machine is back. Both times are exponentially distributed.
@@ -61,7 +61,7 @@ def simulated_share(shape: Topology, group: str, *, machine_down: float, repair_
     between_s = repair_s * (1 - machine_down) / machine_down
     times: list[NDArray[np.float64]] = []
     changes: list[NDArray[np.int64]] = []
-    for role, machines in enumerate((shape.count("control-plane"), _own_machines(shape))):
+    for role, machines in enumerate((topology.count("control-plane"), _own_machines(topology))):
         for _ in range(machines):
             failures = round(1.1 * end_s / (between_s + repair_s)) + 100  # more than fit into the time
             lengths_s = np.empty(2 * failures)
@@ -77,13 +77,13 @@ def simulated_share(shape: Topology, group: str, *, machine_down: float, repair_
     lasting_s = np.diff(at_s, append=end_s)
     stopped_s = sum(
         float(lasting_s[(down[:, 0] == i) & (down[:, 1] == j)].sum())
-        for i in range(shape.count("control-plane") + 1)
-        for j in range(_own_machines(shape) + 1)
-        if is_stopped(shape, group, i, j)
+        for i in range(topology.count("control-plane") + 1)
+        for j in range(_own_machines(topology) + 1)
+        if is_stopped(topology, group, i, j)
     )
     return stopped_s / end_s
 
 
-def _own_machines(shape: Topology) -> int:
+def _own_machines(topology: Topology) -> int:
     """The number of machines that host only an etcd member."""
-    return shape.count("etcd") if shape.etcd.topology == "external" else 0
+    return topology.count("etcd") if topology.etcd.topology == "external" else 0

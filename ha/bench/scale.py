@@ -60,22 +60,22 @@ CountReady = Callable[[KubeClient], Awaitable[int]]
 
 def _run(spec: Scale, session: Session[_Sides]) -> None:
     cases = {case.title: case for case in spec.cases}
-    shapes = {_OURS: spec.shape, _ETCD: with_real_etcd(spec.shape, spec.topology)}
+    topologies = {_OURS: spec.shape, _ETCD: with_real_etcd(spec.shape, spec.topology)}
     for i, title in session.pending():
         found: _Sides = {}
         for side in rotated((_OURS, _ETCD), i):
             directory = session.directory / f"{i + 1}-{cases[title].nodes}" / side.replace(" ", "-")
-            found[side] = figures = _measure(cases[title], shapes[side], directory)
+            found[side] = figures = _measure(cases[title], topologies[side], directory)
             session.listener.note(
                 f"{side}: Pods run after {figures.pods_ready_s:.1f} s, API p99 {figures.api_p99_s * 1000:.0f} ms"
             )
         session.record(i, title, found)
 
 
-def _measure(case: ScaleCase, shape: Topology, directory: Path) -> _Figures:
+def _measure(case: ScaleCase, topology: Topology, directory: Path) -> _Figures:
     async def main() -> _Figures:
         with unwrapped_errors():
-            async with running_cluster(shape, directory) as up:
+            async with running_cluster(topology, directory) as up:
                 return await measure_start(up, case)
 
     try:

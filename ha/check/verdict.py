@@ -65,8 +65,8 @@ def decide(
     `conviction`: the violation that the experiment claims for the engine of this run.
     """
     found = list(_violations(linearizability, lost, claims, is_overloaded=overload is not None))
-    convicting = {checker for checker, _ in found}
-    convicted_by: list[Checker] = [checker for checker in get_args(Checker) if checker in convicting]
+    failed = {checker for checker, _ in found}
+    convicted_by: list[Checker] = [checker for checker in get_args(Checker) if checker in failed]
     if conviction is not None:
         is_undecided = conviction.by == "linearizability" and linearizability.verdict is None
         proof = next((reason for checker, reason in found if checker == conviction.by and not is_undecided), None)
@@ -77,11 +77,15 @@ def decide(
         return Decision("fail", found[0][1], convicted_by)
     effective = [] if faults_may_miss else faults
     missed = () if faults_may_miss else _missed(faults, faults_planned)
-    doubt = next(chain(missed, _doubts(load, load_problems, unverified, claims, effective)), None)
-    if overload is not None and (doubt is not None or conviction is not None or linearizability.verdict is None):
+    inconclusive_reason = next(
+        chain(missed, _inconclusive_reasons(load, load_problems, unverified, claims, effective)), None
+    )
+    if overload is not None and (
+        inconclusive_reason is not None or conviction is not None or linearizability.verdict is None
+    ):
         return Decision("inconclusive", overload, convicted_by)
-    if doubt is not None:
-        return Decision("inconclusive", doubt, convicted_by)
+    if inconclusive_reason is not None:
+        return Decision("inconclusive", inconclusive_reason, convicted_by)
     if conviction is not None:
         instead = f" Instead: {found[0][1]}" if found else ""
         reason = f"{conviction.by} found no violation of {conviction.engine}, contrary to the claim.{instead}"
@@ -120,7 +124,7 @@ def _missed(faults: Sequence[FaultRecord], planned: int) -> Iterator[str]:
             yield f"Fault {fault.index} ({fault.fault} {fault.target}) is not attested{reason}."
 
 
-def _doubts(
+def _inconclusive_reasons(
     load: Sequence[Operation],
     load_problems: Sequence[str],
     unverified: Sequence[str],

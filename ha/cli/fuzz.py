@@ -134,7 +134,7 @@ async def _with_replay(workers: Workers, failure: Failure) -> Failure:
     scenario = load_scenario(failure.repro, None).scenario
     repeat, stop = command(["run", failure.repro]), command(["replay", failure.repro])
     try:
-        page, until_s = await workers.call(replay.simulate, scenario, repeat, stop, family_section(failure.family))
+        page, until_s = await workers.call(replay.simulate, scenario, repeat, stop, family_section(failure.steps))
     except WorkerLostError as error:
         print(f"ha: note: {path} was not written: {error}", file=sys.stderr)
         return failure

@@ -64,12 +64,12 @@ def judge(
     decision, claimed, checks = _check(
         system, scenario, observed, recording, load, faults, limits, is_real=world == "real"
     )
-    conviction = _conviction(scenario)
+    expected = _expected_violation(scenario)
     result = Result(
         verdict=decision.verdict,
         reason=decision.reason,
         convicted_by=decision.convicted_by,
-        expected_conviction=conviction.by if conviction is not None else None,
+        expected_conviction=expected.by if expected is not None else None,
         topology=topology.name,
         experiment=experiment.name,
         claim=experiment.claim,
@@ -183,7 +183,7 @@ def _check(
         faults=faults,
         faults_planned=sum(len(fault.occurrences_s(experiment.duration_s)) for fault in experiment.faults),
         faults_may_miss=experiment.missed_faults == "ignored",
-        conviction=_conviction(scenario),
+        conviction=_expected_violation(scenario),
     )
     checks = Checks(
         linearizable=linear.verdict,
@@ -254,8 +254,8 @@ def _count_lost(
     return 0 if has_written and is_consistent and not unverified else None
 
 
-def _conviction(scenario: Scenario) -> Conviction | None:
-    """The conviction that the experiment claims for the engine of this run."""
+def _expected_violation(scenario: Scenario) -> Conviction | None:
+    """The violation that the experiment claims for the engine of this run."""
     claimed = scenario.experiment.expect.conviction
     return claimed if claimed is not None and claimed.engine == scenario.topology.etcd.engine else None
 

@@ -5,8 +5,8 @@ run: undo all faults, wait for recovery, and run the final checks.
 
 Read in this order:
 
-    paths                              a path is a *past* (cluster, clients, seed) and the steps that follow it
-    shapes, cases, targets, schedules  draw pasts and steps
+    paths                              a path is a base scenario (cluster, clients, seed) and the steps that follow it
+    shapes, cases, targets, schedules  draw base scenarios and steps
     trial, features, tree              grow the tree of one seed, towards new states
     shrinking                          simplify a failing path
     tasks, frontier, search            run many seeds on this machine (`workers`) or on several (`dask`)

@@ -32,13 +32,15 @@ def draw_root(space: Space, seed: int) -> Path:
     """Return the root of a seed's tree: a cluster, its clients, and one step without faults."""
     random = Random(f"{seed}/past")
     alone = is_store_alone(space, seed)
-    shape = draw_topology(random, space.topology, alone=alone)
+    topology = draw_topology(random, space.topology, alone=alone)
     is_broad = seed % CYCLE == 0
     if is_broad and alone:
-        shape = replace(shape, etcd=replace(shape.etcd, snapshot_count=min(shape.etcd.snapshot_count, SOON_COMPACTED)))
+        topology = replace(
+            topology, etcd=replace(topology.etcd, snapshot_count=min(topology.etcd.snapshot_count, SOON_COMPACTED))
+        )
     is_small = is_broad or seed % 4 < 2
-    if is_small and shape.timings_name == "explicit":  # etcd must time out before API servers and clients do
-        shape = replace(shape, timings=replace(shape.timings, store_request_timeout=1.5, client_timeout=2.0))
+    if is_small and topology.timings_name == "explicit":  # etcd must time out before API servers and clients do
+        topology = replace(topology, timings=replace(topology.timings, store_request_timeout=1.5, client_timeout=2.0))
     workloads = _store_clients(random, is_broad=is_broad) if alone else _api_clients(random, is_scaled=seed % 2 == 1)
     internals: list[Internal] = ["monitors", "small-buffers"] if is_small else ["monitors"]
     if seed % 3:
@@ -46,18 +48,18 @@ def draw_root(space: Space, seed: int) -> Path:
     experiment = Experiment(
         name=f"fuzz-{seed}",
         claim=_CLAIM,
-        topologies=[shape.name],
-        duration_s=unit_s(shape),
-        workloads=[_paced(workload, shape) for workload in workloads],
+        topologies=[topology.name],
+        duration_s=unit_s(topology),
+        workloads=[_paced(workload, topology) for workload in workloads],
         faults=[],
         missed_faults="ignored",
         observe_s=_OBSERVE_S,
         internals=internals,
     )
-    past = Scenario(
-        name=experiment.name, topology=shape, experiment=experiment, world="sim", seed=seed, mutant=space.mutant
+    base = Scenario(
+        name=experiment.name, topology=topology, experiment=experiment, world="sim", seed=seed, mutant=space.mutant
     )
-    return Path(past=past, steps=(Step(seed=0, length_s=4 * unit_s(shape)),))
+    return Path(base_scenario=base, steps=(Step(seed=0, length_s=4 * unit_s(topology)),))
 
 
 def _store_clients(random: Random, *, is_broad: bool) -> list[Workload]:
@@ -88,8 +90,8 @@ def _api_clients(random: Random, *, is_scaled: bool) -> list[Workload]:
     ]
 
 
-def _paced(workload: Workload, shape: Topology) -> Workload:
+def _paced(workload: Workload, topology: Topology) -> Workload:
     """Reduce the request rate under upstream timings, where steps are four times as long."""
-    if workload.rate_per_s is None or shape.timings_name != "upstream":
+    if workload.rate_per_s is None or topology.timings_name != "upstream":
         return workload
     return replace(workload, rate_per_s=workload.rate_per_s / 4)

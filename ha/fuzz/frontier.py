@@ -6,7 +6,7 @@ from collections import Counter
 
 from ha.fuzz.cases import is_store_alone
 from ha.fuzz.paths import Path
-from ha.fuzz.tasks import Explored, Space
+from ha.fuzz.tasks import Space, TreeResult
 
 PATHS_MAX = 200
 _STEPS_MAX = 16
@@ -22,7 +22,7 @@ class Frontier:
         self._paths: list[tuple[Path, set[int]]] = []
         """Paths with the features of their last step, rarest first."""
 
-    def add(self, explored: Explored) -> None:
+    def add(self, explored: TreeResult) -> None:
         self._trees.update(explored.features)
         if explored.finding is None:
             self._paths += [one for one in explored.rare if len(one[0].steps) <= _STEPS_MAX]
@@ -33,6 +33,6 @@ class Frontier:
         """Remove and return the path from which the tree of a seed starts. None: it boots a new cluster."""
         if (seed + 1) % _RESUME_EVERY == 0:
             for i, (path, _) in enumerate(self._paths):
-                if path.past.topology.store_alone == is_store_alone(self._space, seed):
+                if path.base_scenario.topology.store_alone == is_store_alone(self._space, seed):
                     return self._paths.pop(i)[0]
         return None

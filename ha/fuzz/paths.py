@@ -1,4 +1,4 @@
-"""A path leads to one state of a simulated cluster: a past, and the steps that follow it.
+"""A path leads to one state of a simulated cluster: a base scenario, and the steps that follow it.
 
 A path is small, and rebuilds its state in any process. So workers exchange paths, never states.
 """
@@ -25,15 +25,15 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
 class Path(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that is needed to repeat a case."""
 
-    past: Scenario
+    base_scenario: Scenario
     """The cluster, its clients and the first seed, without faults."""
     steps: tuple[Step, ...] = ()
     liveness: Liveness | None = None
 
     @property
     def seed(self) -> int:
-        assert self.past.seed is not None, "a past has a seed"
-        return self.past.seed
+        assert self.base_scenario.seed is not None, "a base scenario has a seed"
+        return self.base_scenario.seed
 
     @property
     def end_s(self) -> float:
@@ -51,8 +51,10 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
             faults += [replace(fault, at_s=round(at_s + fault.at_s, 6)) for fault in step.faults]
             at_s = round(at_s + step.length_s, 6)
         duration_s = max([at_s, *(round(fault.at_s + fault.for_s + 0.001, 3) for fault in faults if fault.for_s)])
-        experiment = replace(self.past.experiment, faults=faults, duration_s=duration_s, liveness=self.liveness)
-        return replace(self.past, experiment=experiment, branches=branches)
+        experiment = replace(
+            self.base_scenario.experiment, faults=faults, duration_s=duration_s, liveness=self.liveness
+        )
+        return replace(self.base_scenario, experiment=experiment, branches=branches)
 
     def is_valid(self) -> bool:
         """Report whether the scenario passes validation, and wipes no more disks than the cluster tolerates."""
@@ -61,12 +63,12 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
         def report(field: str, message: str, *, allowed: str = "", near: str = "") -> None:
             problems.append(f"{field}: {message} {allowed} {near}")
 
-        shape, experiment = self.past.topology, self.scenario().experiment
+        topology, experiment = self.base_scenario.topology, self.scenario().experiment
         rules.experiment(experiment, (), report)
-        rules.combination(shape, experiment, report)
+        rules.combination(topology, experiment, report)
         if rules.hits_a_target_twice(experiment):  # valid, but the second fault would add little
             return False
-        members = shape.names(shape.etcd_role)
+        members = topology.names(topology.etcd_role)
         lost_disks = sum(
             1 if fault.target.select in (*members, "etcd-leader") or fault.target.take == "one" else inf
             for fault in experiment.faults

@@ -112,7 +112,9 @@ class Schedules:
         """Add a step that keeps a node down until its Pods are replaced. Return None if that cannot be checked."""
         shape, length_s = self._shape, _NODE_LOST * self._unit_s
         nodes = shape.names("worker") or shape.names("control-plane")
-        has_pods = any(one.type == "deployment" and not one.rate_per_s for one in path.past.experiment.workloads)
+        has_pods = any(
+            one.type == "deployment" and not one.rate_per_s for one in path.base_scenario.experiment.workloads
+        )
         if not has_pods or len(nodes) < 2 or length_s < 10 * shape.timings.pod_eviction_toleration:
             return None
         lost = self._fault(pick(self._random, _LOSSES), all_of(self._random.choice(nodes)), 0, _NODE_LOST)

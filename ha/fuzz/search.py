@@ -12,14 +12,15 @@ from contextlib import suppress
 from itertools import count
 from math import inf
 from pathlib import Path
+from time import monotonic  # noqa: TID251  (limits are real time)
 from typing import Literal, Protocol
 
 import msgspec
 import trio
 
-from ha.fuzz import tasks
+from ha.fuzz import paths
 from ha.fuzz.frontier import Frontier
-from ha.fuzz.tasks import Explored, Finding, Generation, Judged, Shrunk, Space
+from ha.fuzz.tasks import CaseResult, Finding, Shrunk, Space, StepRecord, TreeResult
 from ha.fuzz.workers import WorkerLostError, Workers
 from ha.spec.write import dump
 
@@ -65,7 +66,7 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     """The HTML file that replays the failure."""
     until_s: float | None = None
     """The time of the violation, for ``ha replay --until``."""
-    family: list[Generation] = []
+    steps: list[StepRecord] = msgspec.field(name="family", default_factory=list)
     """The steps of the case before it was shrunk."""
 
 
@@ -88,7 +89,7 @@ class Tally(msgspec.Struct, kw_only=True):
 class Listener(Protocol):
     """Receives the progress of a search. Must not block."""
 
-    def failure_found(self, seed: int, judged: Judged) -> None:
+    def failure_found(self, seed: int, judged: CaseResult) -> None:
         """A seed failed. Shrinking begins."""
         ...
 
@@ -161,17 +162,17 @@ class _Search:
         for scope in self._exploring.values():
             scope.cancel()
 
-    async def _explore(self, seed: int) -> Explored:
+    async def _explore(self, seed: int) -> TreeResult:
         root, limit_s = self._frontier.take_root(seed), min(_TREE_LIMIT_S, self._deadline - trio.current_time())
         kind, reason = "hangs", f"a simulation did not end within {_CASE_LIMIT_S:g} s"
         with trio.move_on_after(limit_s + _CASE_LIMIT_S):
             try:
-                return await self._workers.call(tasks.explore, self._space, seed, root, limit_s)
+                return await self._workers.call(explore, self._space, seed, root, limit_s)
             except WorkerLostError as error:
                 kind, reason = "worker-lost", str(error)
-        return Explored(finding=Finding(judged=Judged(verdict="defect", kinds=[kind], reason=reason)))
+        return TreeResult(finding=Finding(judged=CaseResult(verdict="defect", kinds=[kind], reason=reason)))
 
-    def _count(self, explored: Explored) -> None:
+    def _count(self, explored: TreeResult) -> None:
         self._frontier.add(explored)
         self._tally.seeds += 1
         self._tally.cases += len(explored.cases)
@@ -210,7 +211,7 @@ class _Search:
             return None
         limit_s = self._limits.shrink_s
         with trio.move_on_after(limit_s + _CASE_LIMIT_S), suppress(WorkerLostError):
-            return await self._workers.call(tasks.shrink, finding, limit_s)
+            return await self._workers.call(shrink, finding, limit_s)
         return _unshrunk(finding)
 
 
@@ -227,7 +228,7 @@ def _failure(seed: int, finding: Finding, shrunk: Shrunk | None) -> Failure:
         kinds=judged.kinds,
         reason=judged.reason,
         digest=judged.digest,
-        family=finding.family,
+        steps=finding.steps,
     )
     if shrunk is None:
         return failure
@@ -244,3 +245,22 @@ def repro(seed: int, shrunk: Shrunk) -> str:
         f"Digest of the trace: {judged.digest}" if shrunk.tried else "This case was not shrunk.",
     ]
     return dump(shrunk.scenario, comment="\n".join(line for part in comment for line in textwrap.wrap(part, 110)))
+
+
+def explore(space: Space, seed: int, root: paths.Path | None = None, limit_s: float = inf) -> TreeResult:
+    """Grow the tree of a seed from `root`, or from a new cluster. Errors of the testbed are returned as defects.
+
+    Begins no case after `limit_s` seconds of real time.
+    """
+    deadline = monotonic() + limit_s
+    from ha.fuzz import cases, tree  # noqa: PLC0415  (takes a second, which only workers need to spend)
+
+    return tree.explore(root or cases.draw_root(space, seed), seed, lambda: monotonic() > deadline)
+
+
+def shrink(finding: Finding, limit_s: float) -> Shrunk:
+    """Find a simpler case that fails in the same way. Stops after about `limit_s` seconds of real time."""
+    deadline = monotonic() + limit_s
+    from ha.fuzz import shrinking  # noqa: PLC0415  (takes a second, which only workers need to spend)
+
+    return shrinking.shrink(finding, lambda: monotonic() > deadline)

@@ -1,4 +1,4 @@
-"""Draws the *shape* of a case, which is its topology: node counts, timings and the snapshot interval.
+"""Draws the topology of a case: node counts, timings and the snapshot interval.
 
 Every draw comes from a table of (weight, value).
 """
@@ -93,6 +93,6 @@ def _counts(most: int) -> list[tuple[int, int]]:
     return [(40 if count in (3, 5) else 1, count) for count in range(1, most + 1)]
 
 
-def unit_s(shape: Topology) -> float:
+def unit_s(topology: Topology) -> float:
     """Return the time unit of a schedule. With most timings it is about one election timeout."""
-    return 1.0 if shape.timings_name == "upstream" else 0.25
+    return 1.0 if topology.timings_name == "upstream" else 0.25

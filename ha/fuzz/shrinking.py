@@ -48,7 +48,7 @@ def shrink(finding: Finding, is_late: Callable[[], bool]) -> Shrunk:
             trial.follow(simulator, replace(case, steps=case.steps[:count]))
 
     with closing(
-        BranchingSimulator(KUBERNETES, limit_s=_LIMIT_S_PER_NODE * len(path.past.topology.node_roles))
+        BranchingSimulator(KUBERNETES, limit_s=_LIMIT_S_PER_NODE * len(path.base_scenario.topology.node_roles))
     ) as simulator:
         keep_states(path)
         if kind != "monitors" and not is_healed and trial.WORST in trial.heal(simulator, path).kinds:
@@ -95,16 +95,18 @@ def _simpler_steps(path: Path, from_end: int) -> Iterator[Path]:
 
 
 def _simpler_pasts(path: Path) -> Iterator[Path]:
-    past, experiment, shape = path.past, path.past.experiment, path.past.topology
+    base, experiment, topology = path.base_scenario, path.base_scenario.experiment, path.base_scenario.topology
     if path.liveness is not None:
         yield replace(path, liveness=None)
     for workload in experiment.workloads[1:]:  # watchers need the first one
         fewer = [other for other in experiment.workloads if other is not workload]
-        yield replace(path, past=replace(past, experiment=replace(experiment, workloads=fewer)))
-    if shape.count("worker"):
-        nodes = [group for group in shape.nodes if group.role != "worker"]
-        yield replace(path, past=replace(past, topology=replace(shape, nodes=nodes)))
-    if shape.count(shape.etcd_role) > 3:
-        nodes = [replace(group, count=min(3, group.count)) for group in shape.nodes]
-        three = replace(shape, name=f"{shape.name.rpartition('-')[0]}-3", nodes=nodes)
-        yield replace(path, past=replace(past, topology=three, experiment=replace(experiment, topologies=[three.name])))
+        yield replace(path, base_scenario=replace(base, experiment=replace(experiment, workloads=fewer)))
+    if topology.count("worker"):
+        nodes = [group for group in topology.nodes if group.role != "worker"]
+        yield replace(path, base_scenario=replace(base, topology=replace(topology, nodes=nodes)))
+    if topology.count(topology.etcd_role) > 3:
+        nodes = [replace(group, count=min(3, group.count)) for group in topology.nodes]
+        three = replace(topology, name=f"{topology.name.rpartition('-')[0]}-3", nodes=nodes)
+        yield replace(
+            path, base_scenario=replace(base, topology=three, experiment=replace(experiment, topologies=[three.name]))
+        )

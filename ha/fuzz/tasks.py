@@ -1,13 +1,7 @@
-"""What a search sends to its workers, and what they return.
-
-Importing the simulation takes a second. The tasks import it lazily, so that only workers pay for it.
-"""
-# ruff: noqa: PLC0415  (see above)
+"""What a search sends to its workers, and what they return."""
 
 from __future__ import annotations
 
-from math import inf
-from time import monotonic  # noqa: TID251  (limits are real time)
 from typing import Literal
 
 import msgspec
@@ -34,7 +28,7 @@ class Space(msgspec.Struct, frozen=True, kw_only=True):
     """A bug that is planted in every case."""
 
 
-class Judged(msgspec.Struct, frozen=True, kw_only=True):
+class CaseResult(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of one case."""
 
     verdict: Verdict | Literal["defect"]
@@ -47,30 +41,30 @@ class Judged(msgspec.Struct, frozen=True, kw_only=True):
     """The virtual time of a case that was healed."""
 
 
-class Generation(msgspec.Struct, frozen=True, kw_only=True):
-    """One step of a failing path, in its family tree."""
+class StepRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """One step of a failing path."""
 
     at_s: float
     """The start of the step, counted from the start of the load."""
     faults: list[str]
     reached: str = ""
     """The rare state at which the step ended."""
-    relatives: int = 0
+    sibling_count: int = msgspec.field(name="relatives", default=0)
     """The number of passing cases that share all earlier steps, but differ in this one."""
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
     """A case that failed."""
 
-    judged: Judged
+    judged: CaseResult
     path: Path | None = None
     """None if the worker hung or died."""
     is_healed: bool = False
     """Whether the case ran through recovery and the final checks."""
-    family: list[Generation] = []
+    steps: list[StepRecord] = []
 
 
-class Explored(msgspec.Struct, kw_only=True):
+class TreeResult(msgspec.Struct, kw_only=True):
     """The outcome of one tree. A tree stops growing at its first failure."""
 
     cases: list[Path] = []
@@ -90,27 +84,8 @@ class Shrunk(msgspec.Struct, frozen=True, kw_only=True):
     """The simplest case that fails, and its outcome."""
 
     scenario: Scenario
-    judged: Judged
+    judged: CaseResult
     tried: int
     """The number of cases that were simulated."""
     repeats: bool
     """Whether a run without forks failed too, and was identical event by event."""
-
-
-def explore(space: Space, seed: int, root: Path | None = None, limit_s: float = inf) -> Explored:
-    """Grow the tree of a seed from `root`, or from a new cluster. Errors of the testbed are returned as defects.
-
-    Begins no case after `limit_s` seconds of real time.
-    """
-    deadline = monotonic() + limit_s
-    from ha.fuzz import cases, tree
-
-    return tree.explore(root or cases.draw_root(space, seed), seed, lambda: monotonic() > deadline)
-
-
-def shrink(finding: Finding, limit_s: float) -> Shrunk:
-    """Find a simpler case that fails in the same way. Stops after about `limit_s` seconds of real time."""
-    deadline = monotonic() + limit_s
-    from ha.fuzz import shrinking
-
-    return shrinking.shrink(finding, lambda: monotonic() > deadline)

@@ -31,7 +31,7 @@ from ha.fuzz.features import State
 from ha.fuzz.paths import Path
 from ha.fuzz.schedules import Schedules
 from ha.fuzz.shapes import unit_s
-from ha.fuzz.tasks import Explored, Finding, Generation, Judged
+from ha.fuzz.tasks import CaseResult, Finding, StepRecord, TreeResult
 from ha.history import FaultEvent
 from ha.world import Random
 
@@ -50,7 +50,7 @@ class _Node(NamedTuple):
     is_new: bool = True
 
 
-def explore(root: Path, seed: int, is_late: Callable[[], bool]) -> Explored:
+def explore(root: Path, seed: int, is_late: Callable[[], bool]) -> TreeResult:
     """Grow a tree until its budget is spent, a case fails, or `is_late`. The process must not have other threads."""
     with closing(BranchingSimulator(KUBERNETES)) as simulator:
         tree = _Tree(simulator, root, Random(f"{seed}/tree"), is_late)
@@ -60,12 +60,12 @@ def explore(root: Path, seed: int, is_late: Callable[[], bool]) -> Explored:
 
 class _Tree:
     def __init__(self, simulator: BranchingSimulator, root: Path, random: Random, is_late: Callable[[], bool]) -> None:
-        self.explored = Explored()
+        self.explored = TreeResult()
         self._simulator = simulator
         self._root = root
         self._random = random
         self._is_late = is_late
-        self._schedules = Schedules(random, root.past.topology)
+        self._schedules = Schedules(random, root.base_scenario.topology)
         self._stops: Counter[str] = Counter()
         self._reached: dict[int, str] = {}
         """Rare states, by the seed of the step that ended there."""
@@ -106,7 +106,7 @@ class _Tree:
         return self._recovered_at_s(path) > path.end_s
 
     def _recovered_at_s(self, path: Path) -> float:
-        unit = unit_s(path.past.topology)
+        unit = unit_s(path.base_scenario.topology)
         ends_s = (
             fault.at_s
             + (fault.for_s or 0.0)
@@ -121,7 +121,7 @@ class _Tree:
         while last is not None and self._is_disturbed(last.path):
             last = self._follow(last, self._schedules.wait(last.path), [], keep=False)
         if last is not None and not self.explored.healed:
-            has_core = not last.path.past.topology.store_alone or self._random.random() < 0.4
+            has_core = not last.path.base_scenario.topology.store_alone or self._random.random() < 0.4
             self._heal(self._schedules.lose_minority(last.path) if has_core else self._schedules.wait(last.path))
 
     def _follow(self, parent: _Node, path: Path, wanted: list[RareState], *, keep: bool = True) -> _Node | None:
@@ -153,19 +153,19 @@ class _Tree:
             self.explored.healed += 1
             self._count(path, trial.heal(self._simulator, path), is_healed=True)
 
-    def _count(self, path: Path, judged: Judged, *, is_healed: bool) -> None:
+    def _count(self, path: Path, judged: CaseResult, *, is_healed: bool) -> None:
         if judged.kinds:
-            self.explored.finding = Finding(judged=judged, path=path, is_healed=is_healed, family=self._family(path))
+            self.explored.finding = Finding(judged=judged, path=path, is_healed=is_healed, steps=self._steps(path))
         self.explored.cases.append(path)
         self.explored.inconclusive += judged.verdict == "inconclusive"
 
-    def _family(self, path: Path) -> list[Generation]:
+    def _steps(self, path: Path) -> list[StepRecord]:
         return [
-            Generation(
+            StepRecord(
                 at_s=branch.at_s,
                 faults=[f"{fault.fault} {describe(fault)}" for fault in step.faults],
                 reached=self._reached.get(step.seed, ""),
-                relatives=sum(
+                sibling_count=sum(
                     case.steps[:i] == path.steps[:i] and case.steps[i : i + 1] not in ((), (step,))
                     for case in self.explored.cases
                 ),

@@ -11,7 +11,7 @@ from ha.experiment.branching import BranchingSimulator
 from ha.experiment.simulation import run_scenario
 from ha.experiment.steering import Pause
 from ha.fuzz.paths import Path
-from ha.fuzz.tasks import Judged
+from ha.fuzz.tasks import CaseResult
 from ha.history.result import Run
 from ha.spec import Checker
 
@@ -20,7 +20,7 @@ WORST: Checker = "durability"
 
 def follow(
     simulator: BranchingSimulator, path: Path, rare_states: Collection[RareState] = (), *, keep: bool = True
-) -> tuple[Judged, Pause | None]:
+) -> tuple[CaseResult, Pause | None]:
     """Simulate up to the end of a path or a rare state, and check the history so far.
 
     The pause is None if the cluster did not start, or the simulation raised an exception.
@@ -32,11 +32,11 @@ def follow(
     if isinstance(pause, Run):
         return _judged(pause), None
     if kinds := _worst_first(pause.violations):
-        return Judged(verdict="fail", kinds=[*kinds], reason=pause.violations[kinds[0]], digest=pause.digest), pause
-    return Judged(verdict="pass", digest=pause.digest), pause
+        return CaseResult(verdict="fail", kinds=[*kinds], reason=pause.violations[kinds[0]], digest=pause.digest), pause
+    return CaseResult(verdict="pass", digest=pause.digest), pause
 
 
-def heal(simulator: BranchingSimulator | None, path: Path) -> Judged:
+def heal(simulator: BranchingSimulator | None, path: Path) -> CaseResult:
     """Simulate a path, undo its faults, and run all checkers. Without a simulator, run from boot without forks."""
     scenario, seed = path.scenario(), path.seed
     try:
@@ -47,10 +47,10 @@ def heal(simulator: BranchingSimulator | None, path: Path) -> Judged:
         return _defect(error)
 
 
-def _judged(run: Run) -> Judged:
+def _judged(run: Run) -> CaseResult:
     result = run.result
     kinds = _worst_first(result.convicted_by)
-    return Judged(
+    return CaseResult(
         verdict=result.verdict,
         kinds=[*kinds],
         reason=result.reason,
@@ -63,5 +63,5 @@ def _worst_first(kinds: Iterable[Checker]) -> list[Checker]:
     return sorted(kinds, key=[WORST, *get_args(Checker)].index)
 
 
-def _defect(error: Exception) -> Judged:
-    return Judged(verdict="defect", kinds=[type(error).__name__], reason=repr(error))
+def _defect(error: Exception) -> CaseResult:
+    return CaseResult(verdict="defect", kinds=[type(error).__name__], reason=repr(error))

@@ -18,7 +18,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.fuzz.search import Failure, Limits, Tally
-from ha.fuzz.tasks import Generation, Judged
+from ha.fuzz.tasks import CaseResult, StepRecord
 from ha.report.markup import Markup, el
 from ha.report.progress import live_display
 from ha.report.text import count, plural, seconds
@@ -70,7 +70,7 @@ class SearchProgress:
             else:
                 self._line(", ".join(self._figures()))
 
-    def failure_found(self, seed: int, judged: Judged) -> None:
+    def failure_found(self, seed: int, judged: CaseResult) -> None:
         """Report a failure that is being shrunk."""
         self._shrinking[seed] = ", ".join(judged.kinds)
         self._line(f"seed {seed} failed ({self._shrinking[seed]}); shrinking: {judged.reason}")
@@ -160,8 +160,8 @@ def _failure_lines(failure: Failure, command: Callable[[Sequence[str]], str]) ->
     if failure.repro is None:
         return lines
     size = f"{plural(failure.faults or 0, 'fault')} on {plural(failure.nodes or 0, 'node')}"
-    if failure.family:
-        lines += ["  steps before shrinking, from the start of the load:", *_family_tree(failure.family)]
+    if failure.steps:
+        lines += ["  steps before shrinking, from the start of the load:", *_family_tree(failure.steps)]
     shrunk = f"shrunk to {size} in {plural(failure.tried, 'run')}" if failure.tried else f"not shrunk: {size}"
     lines += [f"  {shrunk}", f"  {command(['run', failure.repro])}"]
     if failure.until_s is not None:
@@ -169,28 +169,28 @@ def _failure_lines(failure: Failure, command: Callable[[Sequence[str]], str]) ->
     return [*lines, f"  open {failure.replay} to see it"] if failure.replay is not None else lines
 
 
-def _family_tree(family: Sequence[Generation]) -> Iterator[str]:
+def _family_tree(family: Sequence[StepRecord]) -> Iterator[str]:
     """Yield the steps of a failing case from the start of its load, and the cases that branched off."""
     for number, step in enumerate(family, start=1):
-        if step.relatives:
-            yield f"  ├─✓ {plural(step.relatives, 'other case')}"
+        if step.sibling_count:
+            yield f"  ├─✓ {plural(step.sibling_count, 'other case')}"
         mark = "✗" if number == len(family) else "●"
         yield from _wrapped(f"  {mark} +{step.at_s:.3f} s  ", _describe_step(step))
 
 
-def family_section(family: Sequence[Generation]) -> Markup:
+def family_section(family: Sequence[StepRecord]) -> Markup:
     """Return the family tree for the replay page."""
     items = []
     for step in family:
-        if step.relatives:
-            items.append(el("li", f"✓ {plural(step.relatives, 'other case')} passed", class_="relatives"))
+        if step.sibling_count:
+            items.append(el("li", f"✓ {plural(step.sibling_count, 'other case')} passed", class_="relatives"))
         items.append(el("li", el("time", f"+{step.at_s:.3f} s"), el("span", _describe_step(step))))
     note = "The steps of the failing case before it was shrunk. Times count from the start of the load."
     heading = el("h2", "How the search found it")
     return el("section", heading, el("p", note, class_="note"), el("ol", items, class_="family"))
 
 
-def _describe_step(step: Generation) -> str:
+def _describe_step(step: StepRecord) -> str:
     return ("; ".join(step.faults) or "no new fault") + (f" → {step.reached}" if step.reached else "")
 
 

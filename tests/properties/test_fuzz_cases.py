@@ -21,7 +21,7 @@ def _drawn(name: str, seeds: int) -> list[Scenario]:
     space, drawn = Space(topology=load_topology(name)), []
     for seed in range(seeds):
         path = draw_root(space, seed)
-        schedules = Schedules(Random(seed), path.past.topology)
+        schedules = Schedules(Random(seed), path.base_scenario.topology)
         for _ in range(6):
             path = schedules.disturb(path)
         path = schedules.lose_minority(schedules.lose_pods(path) or path)

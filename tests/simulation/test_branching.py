@@ -24,6 +24,7 @@ from ha.fuzz import tasks, trial
 from ha.fuzz.cases import draw_root
 from ha.fuzz.paths import Path
 from ha.fuzz.schedules import Schedules
+from ha.fuzz.search import explore
 from ha.fuzz.tasks import Space
 from ha.fuzz.workers import processes
 from ha.spec import Fault, Scenario, Target
@@ -51,7 +52,7 @@ def _fork_paths(number: int) -> list[tuple[Scenario, str | None]]:
     with closing(BranchingSimulator(KUBERNETES)) as simulator:
         for seed in range(number // 2):
             path = draw_root(_SPACE, seed)
-            schedules = Schedules(Random(seed), path.past.topology)
+            schedules = Schedules(Random(seed), path.base_scenario.topology)
             trial.follow(simulator, path)
             for keep in (True, False):
                 longer = schedules.disturb(path)
@@ -60,7 +61,7 @@ def _fork_paths(number: int) -> list[tuple[Scenario, str | None]]:
                 path = path.then(replace(longer.steps[-1], length_s=round(pause.at_s - path.end_s, 6)))
             forked += [(one.scenario(), trial.heal(simulator, one).digest) for one in (schedules.disturb(path), path)]
         kill = Fault(fault="kill", target=Target(select="etcd", take="one"), at_s=0.1)
-        plain = replace(path.past, experiment=replace(path.past.experiment, faults=[kill]))
+        plain = replace(path.base_scenario, experiment=replace(path.base_scenario.experiment, faults=[kill]))
         return [*forked, (plain, simulator.run(plain, seed=path.seed).result.trace_digest)]
 
 
@@ -97,9 +98,9 @@ def test_processes_and_memory_are_bounded_and_a_common_past_is_simulated_once() 
 
 
 def _grow_and_resume() -> tuple[list[Path], Path, list[Path]]:
-    first = next(tree for tree in (tasks.explore(_SPACE, seed) for seed in count()) if tree.rare)
+    first = next(tree for tree in (explore(_SPACE, seed) for seed in count()) if tree.rare)
     rare, _ = first.rare[0]
-    return first.cases, rare, tasks.explore(_SPACE, 99, rare).cases
+    return first.cases, rare, explore(_SPACE, 99, rare).cases
 
 
 def test_a_tree_has_distinct_cases_that_branch_at_several_depths_and_from_rare_states() -> None:
@@ -109,15 +110,17 @@ def test_a_tree_has_distinct_cases_that_branch_at_several_depths_and_from_rare_s
     assert len({len(parent) for parent in parents if parents.count(parent) > 1}) > 1
     assert rare.steps in parents
     assert len(resumed) > 10
-    assert all(case.past == rare.past and case.steps[: len(rare.steps)] == rare.steps for case in resumed)
+    assert all(
+        case.base_scenario == rare.base_scenario and case.steps[: len(rare.steps)] == rare.steps for case in resumed
+    )
 
 
-def _follow_root(space: Space, limit_s: float) -> tasks.Judged:
+def _follow_root(space: Space, limit_s: float) -> tasks.CaseResult:
     with closing(BranchingSimulator(KUBERNETES, limit_s=limit_s)) as simulator:
         return trial.follow(simulator, draw_root(space, 0))[0]
 
 
-def _follow_broken_roots() -> list[tasks.Judged]:
+def _follow_broken_roots() -> list[tasks.CaseResult]:
     return [_follow_root(replace(_SPACE, mutant="unknown"), 0.0), _follow_root(_SPACE, 0.001)]
 
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from ha.fuzz import tasks
 from ha.fuzz.cases import draw_root
 from ha.fuzz.dask import ClusterError, cluster
+from ha.fuzz.search import explore
 from ha.fuzz.tasks import Space
 from ha.fuzz.workers import WorkerLostError, processes
 from ha.spec.load import load_topology
@@ -63,11 +63,11 @@ async def test_a_path_grows_the_same_tree_on_a_cluster(scheduler: str) -> None:
     async with cluster(scheduler) as workers:
         assert workers.count == 1
         assert await workers.call(pid) != os.getpid()
-        there = await workers.call(tasks.explore, space, 7, draw_root(space, 2))
+        there = await workers.call(explore, space, 7, draw_root(space, 2))
         with pytest.raises(WorkerLostError):
             await workers.call(end)
     async with processes(1) as workers:
-        here = await workers.call(tasks.explore, space, 7, draw_root(space, 2))
+        here = await workers.call(explore, space, 7, draw_root(space, 2))
     assert there == here
     assert there.finding is not None
     assert there.finding.judged.digest

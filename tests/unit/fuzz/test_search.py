@@ -9,10 +9,9 @@ from typing import Any
 import pytest
 import trio
 
-from ha.fuzz import tasks
 from ha.fuzz.cases import draw_root
-from ha.fuzz.search import Failure, Limits, Tally, search
-from ha.fuzz.tasks import Explored, Finding, Judged, Shrunk, Space
+from ha.fuzz.search import Failure, Limits, Tally, search, shrink
+from ha.fuzz.tasks import CaseResult, Finding, Shrunk, Space, TreeResult
 from ha.fuzz.workers import WorkerLostError
 from ha.spec.load import load, load_topology
 
@@ -33,7 +32,7 @@ class Workers:
         self.cancelled: list[int] = []
 
     async def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        if function is tasks.shrink:
+        if function is shrink:
             finding, _ = arguments
             self.calls.append(("shrink", finding.path.seed))
             await trio.sleep(self.case_s)
@@ -49,9 +48,11 @@ class Workers:
         if seed in self.lost:
             raise WorkerLostError("ended with exit code -9")
         path, features = draw_root(SPACE, seed), {seed % 2}
-        explored = Explored(cases=[path], virtual_s=10.0, attested_faults=2, features=features, rare=[(path, features)])
+        explored = TreeResult(
+            cases=[path], virtual_s=10.0, attested_faults=2, features=features, rare=[(path, features)]
+        )
         if seed in self.failing:
-            explored.finding = Finding(judged=Judged(verdict="fail", kinds=self.failing[seed]), path=path)
+            explored.finding = Finding(judged=CaseResult(verdict="fail", kinds=self.failing[seed]), path=path)
         return explored
 
 
@@ -59,7 +60,7 @@ class Listener:
     def __init__(self) -> None:
         self.calls: list[str] = []
 
-    def failure_found(self, seed: int, judged: Judged) -> None:
+    def failure_found(self, seed: int, judged: CaseResult) -> None:
         self.calls.append(f"found {seed}")
 
     def failure_shrunk(self, failure: Failure) -> None:

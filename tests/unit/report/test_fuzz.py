@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from ha.fuzz.search import Failure, Limits, Tally
-from ha.fuzz.tasks import Generation
+from ha.fuzz.tasks import StepRecord
 from ha.report.fuzz import summary
 
 FAILURE = Failure(seed=3, verdict="fail", kinds=["durability"], reason="a write was lost")
@@ -37,17 +37,17 @@ def test_the_last_lines_run_the_repro_file() -> None:
 
 def test_the_family_tree_shows_the_steps_and_the_cases_that_branched_off() -> None:
     family = [
-        Generation(at_s=1, faults=["kill a"], reached="election on b"),
-        Generation(at_s=1.5, faults=[], relatives=3),
+        StepRecord(at_s=1, faults=["kill a"], reached="election on b"),
+        StepRecord(at_s=1.5, faults=[], sibling_count=3),
     ]
-    tally = Tally(failures=[msgspec.structs.replace(FAILURE, repro="repro-3.yaml", family=family)])
+    tally = Tally(failures=[msgspec.structs.replace(FAILURE, repro="repro-3.yaml", steps=family)])
     lines = summary("etcd-3", Limits(), tally, interrupted=False, command=str)
     assert lines[7:10] == ["  ● +1.000 s  kill a → election on b", "  ├─✓ 3 other cases", "  ✗ +1.500 s  no new fault"]
 
 
 def test_the_summary_fits_80_columns() -> None:
-    family = [Generation(at_s=1, faults=["kill control-plane-1"] * 9)]
-    failure = msgspec.structs.replace(FAILURE, reason="lost " * 40, repro="repro-3.yaml", family=family)
+    family = [StepRecord(at_s=1, faults=["kill control-plane-1"] * 9)]
+    failure = msgspec.structs.replace(FAILURE, reason="lost " * 40, repro="repro-3.yaml", steps=family)
     lines = summary("etcd-3", Limits(first_seed=2**31), Tally(failures=[failure]), interrupted=False, command=str)
     assert max(map(len, lines)) <= 80
     assert "\n".join(lines).count("control-plane-1") == 9
