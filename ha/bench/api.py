@@ -13,15 +13,12 @@ from itertools import count
 import trio
 
 from ha import metrics
-from ha.bench.clusters import RunningCluster, running_cluster
+from ha.bench.clusters import RunningCluster, run_steps, running_cluster
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
-from ha.experiment.failures import unwrapped_errors
-from ha.http import Client, HttpError
+from ha.http import Client
 from ha.kube.client import KubeClient
-from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP
 from ha.spec.benchmarks import Api
-from ha.system import NotReadyError
 
 _READS, _WRITES, _EVENTS = _CASES = ("cached reads", "writes", "watch events")
 _NAMESPACE = "default"
@@ -128,14 +125,10 @@ async def _measure(up: RunningCluster, spec: Api, session: Session[_Rates]) -> N
 
 def _run(spec: Api, session: Session[_Rates]) -> None:
     async def main() -> None:
-        with unwrapped_errors():
-            async with running_cluster(spec.shape, session.directory / "cluster") as up:
-                await _measure(up, spec, session)
+        async with running_cluster(spec.shape, session.directory / "cluster") as up:
+            await _measure(up, spec, session)
 
-    try:
-        trio.run(main)
-    except (NotReadyError, HttpError, ApiError) as error:
-        raise CannotMeasureError(str(error)) from error
+    run_steps(main)
 
 
 def _summarize(_spec: Api, session: Session[_Rates]) -> Measured:

@@ -11,17 +11,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
 
-import trio
-
-from ha.bench.clusters import running_cluster, with_real_etcd
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.bench.clusters import run_steps, running_cluster, with_real_etcd
+from ha.bench.measure import Measure, Measured, Session, rotated, row
 from ha.experiment import environment
-from ha.experiment.failures import unwrapped_errors
 from ha.history import Event, MemberSample, NodeCondition, ReadyChange
 from ha.history.benchmark import FigureTable
 from ha.spec import Topology
 from ha.spec.benchmarks import BringUp
-from ha.system import NotReadyError
 
 _STORE, _API_SERVERS, _NODES, _READY = "store", "API servers", "Nodes", "ready"
 _OURS, _ETCD = "ours", "with etcd"
@@ -55,14 +51,10 @@ def _bring_up(topology: Topology, directory: Path) -> _Phases:
                 seen[_NODES].setdefault(event.node, event.at_s)
 
     async def main() -> float:
-        with unwrapped_errors():
-            async with running_cluster(topology, directory, emit=see) as up:
-                return up.ready_s
+        async with running_cluster(topology, directory, emit=see) as up:
+            return up.ready_s
 
-    try:
-        ready_s = trio.run(main)
-    except NotReadyError as error:
-        raise CannotMeasureError(str(error)) from error
+    ready_s = run_steps(main)
     return {what: max(at.values()) for what, at in seen.items() if at} | {_READY: ready_s}
 
 

@@ -2,23 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import trio
 
-from ha.cluster.cluster import PROGRAMS, Cluster
-from ha.cluster.plan import Plan
+from ha.bench.measure import CannotMeasureError
+from ha.cluster.cluster import Cluster
+from ha.cluster.plan import PROGRAMS, Plan
 from ha.cluster.view import View
+from ha.etcd.errors import EtcdError
 from ha.experiment import worlds
+from ha.experiment.failures import unwrapped_errors
 from ha.history import Event
+from ha.http import HttpError
+from ha.kube.errors import ApiError
 from ha.spec import Topology, benchmarks
-from ha.system import EventLog, bring_up
-from ha.world import Host, World
+from ha.system import EventLog, NoLeaderSeenError, NotReadyError, bring_up
+from ha.world import Host, NotAttestedError, World
 from ha.world.real.external_programs import locate_programs
 
+T = TypeVar("T")
 _SEED = 1
 
 
@@ -58,3 +64,12 @@ async def running_cluster(
         cluster.ready_limit_s *= 2  # a slow start is a measurement
         async with bring_up(cluster, "bench", log) as host:
             yield RunningCluster(world, cluster.plan, cluster, host, cluster.view(host), trio.current_time() - begun_s)
+
+
+def run_steps(main: Callable[..., Awaitable[T]], *arguments: object) -> T:
+    """Run a measurement in trio. Raises CannotMeasureError if the cluster does not serve it."""
+    try:
+        with unwrapped_errors():
+            return trio.run(main, *arguments)
+    except (NotReadyError, NoLeaderSeenError, NotAttestedError, HttpError, ApiError, EtcdError) as error:
+        raise CannotMeasureError(str(error)) from error

@@ -18,16 +18,14 @@ from statistics import median, quantiles
 import msgspec
 import trio
 
-from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
+from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.etcd.api import PutRequest
 from ha.experiment import environment
-from ha.experiment.failures import unwrapped_errors
 from ha.history.benchmark import FigureTable
 from ha.http import Client, HttpError
 from ha.spec.benchmarks import Failover, FailoverCase
-from ha.system import NoLeaderSeenError, NotReadyError
-from ha.world import NotAttestedError, Random
+from ha.world import Random
 
 _READY_S = 60.0
 _RECOVERY_S = 30.0
@@ -112,28 +110,24 @@ def _run(spec: Failover, session: Session[_Figures]) -> None:
         """Measure cases with equal timings on one pair of stores."""
         case = next(iter(cases.values()))
         place = session.directory / f"{case.etcd_heartbeat_s:g}-{case.etcd_election_s:g}"
-        with unwrapped_errors():
-            async with (
-                running_cluster(case.shape(spec.shape), place / "ours") as ours,
-                running_cluster(case.shape(real), place / "reference") as etcd,
-            ):
-                stores = {_OURS: ours, _ETCD: etcd}
-                for i, title in session.pending(list(cases)):
-                    found = {
-                        name: await _fail_over(stores[name], cases[title], spec.every_s, random)
-                        for name in rotated((_OURS, _ETCD), i)
-                    }
-                    session.record(i, title, found)
-                    ratio = found[_OURS] / found[_ETCD]
-                    session.listener.note(f"ours {found[_OURS]:.0f} ms, etcd {found[_ETCD]:.0f} ms: {ratio:.2f} x")
+        async with (
+            running_cluster(case.shape(spec.shape), place / "ours") as ours,
+            running_cluster(case.shape(real), place / "reference") as etcd,
+        ):
+            stores = {_OURS: ours, _ETCD: etcd}
+            for i, title in session.pending(list(cases)):
+                found = {
+                    name: await _fail_over(stores[name], cases[title], spec.every_s, random)
+                    for name in rotated((_OURS, _ETCD), i)
+                }
+                session.record(i, title, found)
+                ratio = found[_OURS] / found[_ETCD]
+                session.listener.note(f"ours {found[_OURS]:.0f} ms, etcd {found[_ETCD]:.0f} ms: {ratio:.2f} x")
 
-    try:
-        for _, group in groupby(sorted(spec.cases, key=_timings), _timings):
-            cases = {case.title: case for case in group}
-            if session.remaining(list(cases)):
-                trio.run(measure, cases)
-    except (NotReadyError, NoLeaderSeenError, NotAttestedError) as error:
-        raise CannotMeasureError(str(error)) from error
+    for _, group in groupby(sorted(spec.cases, key=_timings), _timings):
+        cases = {case.title: case for case in group}
+        if session.remaining(list(cases)):
+            run_steps(measure, cases)
 
 
 def _timings(case: FailoverCase) -> tuple[float, float]:

@@ -22,11 +22,10 @@ import trio
 
 from ha.bench.backend import Config
 from ha.bench.closed_loop import ClosedLoop, in_thread
+from ha.bench.clusters import run_steps
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
-from ha.cluster.cluster import PROGRAMS
-from ha.cluster.plan import Plan, plan
+from ha.cluster.plan import PROGRAMS, Plan, plan
 from ha.experiment import environment, worlds
-from ha.experiment.failures import unwrapped_errors
 from ha.history.benchmark import FigureTable
 from ha.spec import Topology
 from ha.spec.benchmarks import BalancerCase, BalancerLoad, LoadBalancing
@@ -85,24 +84,23 @@ def _run(spec: LoadBalancing, session: Session[_Routes]) -> None:
     cases = {case.title: case for case in spec.cases}
 
     async def main() -> None:
-        with unwrapped_errors():
-            async with _boot_routes(spec, _with_haproxy(spec), session.directory) as routes:
-                for route in routes:
-                    await _wait_serving(route)
-                for i, title in session.pending():
-                    if title == _LATENCY:
-                        added = await trio.to_thread.run_sync(_added_us, routes, spec.duration_s)
-                        session.record(i, title, {**added})
-                        session.listener.note(f"ours {added[_OURS]:.3g} µs, HAProxy {added[_HAPROXY]:.3g} µs")
-                        continue
-                    case = cases[title]
-                    found = {route.name: await _measure(route, case, spec) for route in rotated(routes, i)}
-                    session.record(i, title, {**found})
-                    one, other = found[_OURS].per_core_s, found[_HAPROXY].per_core_s
-                    unit = _UNITS[case.load]
-                    session.listener.note(f"ours {one:.3g}, HAProxy {other:.3g} {unit}: {one / other:.2f} x")
+        async with _boot_routes(spec, _with_haproxy(spec), session.directory) as routes:
+            for route in routes:
+                await _wait_serving(route)
+            for i, title in session.pending():
+                if title == _LATENCY:
+                    added = await trio.to_thread.run_sync(_added_us, routes, spec.duration_s)
+                    session.record(i, title, {**added})
+                    session.listener.note(f"ours {added[_OURS]:.3g} µs, HAProxy {added[_HAPROXY]:.3g} µs")
+                    continue
+                case = cases[title]
+                found = {route.name: await _measure(route, case, spec) for route in rotated(routes, i)}
+                session.record(i, title, {**found})
+                one, other = found[_OURS].per_core_s, found[_HAPROXY].per_core_s
+                unit = _UNITS[case.load]
+                session.listener.note(f"ours {one:.3g}, HAProxy {other:.3g} {unit}: {one / other:.2f} x")
 
-    trio.run(main)
+    run_steps(main)
 
 
 def _with_haproxy(spec: LoadBalancing) -> Topology:

@@ -17,10 +17,9 @@ from statistics import mean, median
 
 import trio
 
-from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
+from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.experiment import environment
-from ha.experiment.failures import unwrapped_errors
 from ha.history.benchmark import FigureTable
 from ha.http import HttpError
 from ha.kube.client import KubeClient
@@ -28,7 +27,6 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP
 from ha.spec import Topology
 from ha.spec.benchmarks import Memory
-from ha.system import NotReadyError
 from ha.world import Address
 
 _MIB = 1024 * 1024
@@ -60,18 +58,13 @@ def _run(spec: Memory, session: Session[_Figures]) -> None:
 
 
 def _measure(spec: Memory, topology: Topology, directory: Path) -> dict[str, _Sizes]:
-
     async def main() -> dict[str, _Sizes]:
-        with unwrapped_errors():
-            async with running_cluster(topology, directory) as up:
-                idle = await up.world.memory_bytes()
-                await _fill(up, spec)
-                return {_IDLE: _by_kind(idle), _FULL: _by_kind(await up.world.memory_bytes())}
+        async with running_cluster(topology, directory) as up:
+            idle = await up.world.memory_bytes()
+            await _fill(up, spec)
+            return {_IDLE: _by_kind(idle), _FULL: _by_kind(await up.world.memory_bytes())}
 
-    try:
-        return trio.run(main)
-    except (NotReadyError, HttpError, ApiError) as error:
-        raise CannotMeasureError(str(error)) from error
+    return run_steps(main)
 
 
 async def _fill(up: RunningCluster, spec: Memory) -> None:

@@ -18,10 +18,9 @@ import numpy as np
 import trio
 
 from ha.bench import hollow_nodes
-from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
+from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.experiment import environment
-from ha.experiment.failures import unwrapped_errors
 from ha.history.benchmark import FigureTable
 from ha.http import HttpError
 from ha.kube.client import KubeClient
@@ -31,7 +30,6 @@ from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, NODE, Object
 from ha.node.kubelet.config import Config as KubeletConfig
 from ha.spec import Topology
 from ha.spec.benchmarks import Scale, ScaleCase
-from ha.system import NotReadyError
 
 _PROGRAM = "ha.bench.hollow_nodes:serve"
 _NAMESPACE = "default"
@@ -74,14 +72,10 @@ def _run(spec: Scale, session: Session[_Sides]) -> None:
 
 def _measure(case: ScaleCase, topology: Topology, directory: Path) -> _Figures:
     async def main() -> _Figures:
-        with unwrapped_errors():
-            async with running_cluster(topology, directory) as up:
-                return await measure_start(up, case)
+        async with running_cluster(topology, directory) as up:
+            return await measure_start(up, case)
 
-    try:
-        return trio.run(main)
-    except (NotReadyError, HttpError, ApiError) as error:
-        raise CannotMeasureError(str(error)) from error
+    return run_steps(main)
 
 
 async def measure_start(up: RunningCluster, case: ScaleCase) -> _Figures:

@@ -22,7 +22,8 @@ import trio
 from ha.bench.outages import with_outages
 from ha.chaos import Injector
 from ha.check.summary import group_of
-from ha.cluster.cluster import PROGRAMS, Cluster
+from ha.cluster.cluster import Cluster
+from ha.cluster.plan import PROGRAMS
 from ha.cluster.view import View
 from ha.experiment import worlds
 from ha.experiment.judge import fault_records

@@ -21,18 +21,15 @@ import msgspec
 import trio
 
 from ha.bench import busy, h2load
-from ha.bench.clusters import RunningCluster, running_cluster, with_real_etcd
+from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.etcd.api import CompactionRequest, PutRequest, RangeRequest
-from ha.etcd.errors import EtcdError
 from ha.etcd.messages import MESSAGES
 from ha.experiment import environment
-from ha.experiment.failures import unwrapped_errors
 from ha.history.benchmark import FigureTable
 from ha.http import Client, HttpError
 from ha.spec import StoreThroughput, Topology
 from ha.spec.benchmarks import StoreOperation, ThroughputCase
-from ha.system import NotReadyError
 from ha.world import Address, Random
 from ha.world.real.resource_usage import cpu_time_s
 
@@ -106,31 +103,27 @@ def _run(spec: StoreThroughput, session: Session[_ByStore]) -> None:
     real = with_real_etcd(spec.shape, spec.topology)
 
     async def main() -> None:
-        with unwrapped_errors():
-            async with (
-                _filled_store(spec.shape, session.directory / "ours", spec) as ours,
-                _filled_store(real, session.directory / "reference", spec) as etcd,
-            ):
-                stores = {_OURS: ours, _ETCD: etcd}
-                for i, title in session.pending():
-                    found = {
-                        name: {
-                            api: await _measure(stores[name], api, cases[title], spec.duration_s)
-                            for api in rotated(_APIS[name], i)
-                        }
-                        for name in rotated((_OURS, _ETCD), i)
+        async with (
+            _filled_store(spec.shape, session.directory / "ours", spec) as ours,
+            _filled_store(real, session.directory / "reference", spec) as etcd,
+        ):
+            stores = {_OURS: ours, _ETCD: etcd}
+            for i, title in session.pending():
+                found = {
+                    name: {
+                        api: await _measure(stores[name], api, cases[title], spec.duration_s)
+                        for api in rotated(_APIS[name], i)
                     }
-                    session.record(i, title, found)
-                    one, other = (max(api.per_s for api in found[name].values()) for name in stores)
-                    session.listener.note(f"ours {one:.0f}/s, etcd {other:.0f}/s: {one / other:.2f} x")
-                    if title == spec.cases[-1].title:
-                        await _compact(ours)
-                        await _compact(etcd)
+                    for name in rotated((_OURS, _ETCD), i)
+                }
+                session.record(i, title, found)
+                one, other = (max(api.per_s for api in found[name].values()) for name in stores)
+                session.listener.note(f"ours {one:.0f}/s, etcd {other:.0f}/s: {one / other:.2f} x")
+                if title == spec.cases[-1].title:
+                    await _compact(ours)
+                    await _compact(etcd)
 
-    try:
-        trio.run(main)
-    except (NotReadyError, EtcdError) as error:
-        raise CannotMeasureError(str(error)) from error
+    run_steps(main)
 
 
 @asynccontextmanager
