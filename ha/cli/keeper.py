@@ -16,8 +16,8 @@ import msgspec
 
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import KeeperArguments, LocalCluster, local_cluster
-from ha.cluster.cluster import PROGRAMS
 from ha.cluster.keep import ServePage, serve_cluster
+from ha.cluster.plan import PROGRAMS
 from ha.experiment import worlds
 from ha.spec import Topology
 from ha.spec.load import load_topology

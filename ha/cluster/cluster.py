@@ -13,7 +13,6 @@ import trio
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
-from ha.cluster.plan import PROGRAMS as PLANNED_PROGRAMS
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
 from ha.cluster.view import View, is_api_server_ready, member_status
@@ -34,8 +33,6 @@ from ha.system import EventLog, Supervisor, poll_ready
 from ha.workload import Context, Driver
 from ha.world import Credentials, Host, World
 
-PROGRAMS: Sequence[str] = sorted({*PLANNED_PROGRAMS, "ha.node.container:serve"})
-"""Every program that a cluster may run."""
 _CHECKS = 10
 """Health checks that a load balancer may need to eject a server."""
 _PROBE_KEY = b"ha-ready"

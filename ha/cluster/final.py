@@ -7,6 +7,7 @@ samples are recorded as events, for `ha.check`.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import aclosing
 from typing import TypeAlias
 
 import trio
@@ -83,14 +84,12 @@ class Inspection:
                 return limit_s, []  # without a sample the run is inconclusive
             return 0.0 if all(one.listed == one.ready for one in found) else limit_s, [*found]
 
-        try:
+        async with aclosing(client):
             await self._until(sample)
-        finally:
-            await client.aclose()
 
     async def _members(self) -> None:
         view = View(self._host, self._plan)
-        is_real_etcd = self._plan.topology.etcd.engine == "etcd"  # it always hashes its current revision
+        hashes_newest = not self._plan.store.hashes_old_revisions
 
         async def sample() -> _Sample:
             statuses = await view.statuses()
@@ -100,7 +99,7 @@ class Inspection:
                 MemberHash(
                     at_s=self._now_s(),
                     member=member,
-                    revision=result.revision if is_real_etcd and isinstance(result, HashResult) else revision,
+                    revision=result.revision if hashes_newest and isinstance(result, HashResult) else revision,
                     hash=result.hash if isinstance(result, HashResult) else None,
                     compact_revision=result.compact_revision if isinstance(result, HashResult) else 0,
                     error=None if isinstance(result, HashResult) else str(result),
@@ -137,10 +136,8 @@ class Inspection:
             found = CacheSample(at_s=self._now_s(), node=node, objects=len(known), behind=behind, error=error)
             return LIMIT_S if behind or error else 0.0, [found]
 
-        try:
+        async with aclosing(client):
             await self._until(sample)
-        finally:
-            await client.aclose()
 
     async def _deployments(self, endpoint: Address) -> None:
         """Wait until the Deployments of the workloads have their replicas. Some may have been lost at the very end."""
@@ -169,10 +166,8 @@ class Inspection:
             ]
             return 0.0 if all(one.ready >= one.replicas for one in found) else LIMIT_S + slowest_s, [*found]
 
-        try:
+        async with aclosing(client):
             await self._until(sample)
-        finally:
-            await client.aclose()
 
     async def _processes(self) -> None:
         """Record the node on which each Pod really runs."""

@@ -18,8 +18,10 @@ from ha.check import (
     watch_guarantees,
 )
 from ha.check.checker import Checker, CheckResult, RecordedRun
+from ha.cluster.engines import BALANCERS
 from ha.history import BudgetChange, EndpointsSample, PodRun
 from ha.spec import Scenario, Timings
+from ha.spec.engines import engine_of
 
 _SLACK_S = 5.0
 """Time to schedule a Pod, start it, and observe that it is ready."""
@@ -96,7 +98,7 @@ def _control_plane(run: RecordedRun) -> Iterator[CheckResult]:
 
 def _routing(run: RecordedRun) -> Iterator[CheckResult]:
     events, topology = run.events, run.scenario.topology
-    if topology.count("load-balancer") and topology.load_balancer.engine == "embedded":
+    if topology.count("load-balancer") and BALANCERS[topology.load_balancer.engine].reports_connections:
         found = routing.stale_connections(events)
         yield CheckResult("ejection", "the load balancer closes its connections to servers that are down", found)
     if run.is_recovered and any(workload.type == "churn" for workload in run.scenario.experiment.workloads):
@@ -111,7 +113,7 @@ CHECKERS: Sequence[Checker] = (_store, _watches, _members, _control_plane, _rout
 
 def has_monitors(scenario: Scenario) -> bool:
     """Report whether a simulation has monitors. They do not apply to the stock engine."""
-    return "monitors" in scenario.experiment.internals and scenario.topology.etcd.engine != "pysyncobj-stock"
+    return "monitors" in scenario.experiment.internals and engine_of(scenario.topology, "etcd").has_own_raft
 
 
 def _api_servers(run: RecordedRun) -> list[str]:

@@ -25,10 +25,11 @@ from ha.system.engine import Engine
 from ha.world import Address
 
 KUBELET = "ha.node.kubelet:serve"
+_CONTAINER = "ha.node.container:serve"
 _STATIC_POD_ENGINES: list[Engine[Plan]] = [*STORES.values(), *CONTROL_PLANES.values()]
 STATIC_POD_IMAGES = manifests.images(dict(sorted(one for e in _STATIC_POD_ENGINES for one in e.programs.items())))
 """Image to program, for the cluster's static pods only."""
-PROGRAMS = {KUBELET, manifests.PROXY, *manifests.POD_IMAGES.values(), *STATIC_POD_IMAGES.values()}.union(
+PROGRAMS = {KUBELET, _CONTAINER, manifests.PROXY, *manifests.POD_IMAGES.values(), *STATIC_POD_IMAGES.values()}.union(
     *(engine.programs.values() for engine in BALANCERS.values())
 )
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, nullcontext
 
-from ha.cluster.cluster import PROGRAMS, Cluster
+from ha.cluster.cluster import Cluster
 from ha.cluster.hiccups import hiccups
 from ha.cluster.invariants import CHECKERS, has_monitors
 from ha.cluster.monitors import monitored
+from ha.cluster.plan import PROGRAMS
 from ha.cluster.small_buffers import small_buffers
 from ha.mutants import planted
 from ha.spec import Scenario
@@ -17,7 +18,7 @@ from ha.world import Random
 
 
 class _Kubernetes:
-    programs = PROGRAMS
+    programs: Collection[str] = PROGRAMS
     checkers = CHECKERS
     deploy = Cluster.deploy
 

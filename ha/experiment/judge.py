@@ -31,6 +31,7 @@ from ha.experiment.run import ActiveRun, Observed
 from ha.history import AVAILABILITY_ONLY, ComponentExit, Event, FaultEvent, Operation, ProcessRestart
 from ha.history.columns import Columns
 from ha.history.result import Checks, Claim, FaultRecord, Restart, Result, Run, ShownOperation
+from ha.history.watch import WatchRecord
 from ha.spec import Checker, Conviction, Scenario
 from ha.spec.durations import format_duration
 from ha.system import System
@@ -58,12 +59,10 @@ def judge(
     outages = availability.unavailability(load, observed.load_start_s, observed.load_end_s)
     slow_s = {str(group): one.slow_s for group, one in experiment.expect.degradation.items() if one.slow_s is not None}
     degraded = degradation.degradation(load, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
-    faults, nodes = fault_records(recording.events), observed.nodes
-    recoveries = recovery.recoveries(recording.events, load, nodes)
+    run = _recorded(scenario, observed, recording.operations, recording.events, recording.watches)
+    recoveries = recovery.recoveries(recording.events, load, run.nodes)
     limits = claims.evaluate(experiment.expect, outages, recoveries, degraded)
-    decision, claimed, checks = _check(
-        system, scenario, observed, recording, load, faults, limits, is_real=world == "real"
-    )
+    decision, claimed, checks = _check(system, run, observed, load, limits, is_real=world == "real")
     expected = _expected_violation(scenario)
     result = Result(
         verdict=decision.verdict,
@@ -82,8 +81,8 @@ def judge(
         degradation=degraded,
         recovery=recovery.worst(recoveries),
         recoveries=recoveries,
-        faults=faults,
-        nodes=nodes,
+        faults=list(run.faults),
+        nodes=observed.nodes,
         world=world,
         mutant=scenario.mutant,
         engine=topology.etcd.engine,
@@ -114,18 +113,8 @@ def violations_so_far(
     """
     operations = [*run.recording.operations, *run.load.outstanding]
     events = [event for event in run.recording.events if not isinstance(event, ComponentExit) or event.code]
-    so_far = RecordedRun(
-        scenario,
-        run.nodes,
-        operations,
-        [],
-        run.recording.watches,
-        events,
-        fault_records(events),
-        Facts.of(operations),
-        is_recovered=True,
-        monitored=monitored,
-    )
+    observed = Observed(nodes=run.nodes, ready_s=0.0, load_start_s=0.0, load_end_s=0.0, monitored=monitored)
+    so_far = _recorded(scenario, observed, operations, events, run.recording.watches)
     claimed = [_no_crash(so_far), *check(system.checkers, so_far, is_overloaded=False)[0]]
     found = {claim.checker: claim.measured for claim in claimed if claim.held is False}
     objects = [o for o in so_far.operations if o.store is None and o.type not in AVAILABILITY_ONLY]
@@ -134,39 +123,34 @@ def violations_so_far(
     return found
 
 
+def _recorded(
+    scenario: Scenario, observed: Observed, operations: list[Operation], events: list[Event], watches: list[WatchRecord]
+) -> RecordedRun:
+    return RecordedRun(
+        scenario=scenario,
+        nodes=observed.nodes,
+        operations=operations,
+        final_reads=observed.final_reads,
+        watches=watches,
+        events=events,
+        faults=fault_records(events),
+        facts=Facts.of(operations),
+        is_recovered=observed.not_recovered is None,
+        monitored=observed.monitored,
+    )
+
+
 def _check(
-    system: System,
-    scenario: Scenario,
-    observed: Observed,
-    recording: Recording,
-    load: Sequence[Operation],
-    faults: Sequence[FaultRecord],
-    limits: Sequence[Claim],
-    *,
-    is_real: bool,
+    system: System, run: RecordedRun, observed: Observed, load: list[Operation], limits: list[Claim], *, is_real: bool
 ) -> tuple[verdict.Decision, list[Claim], Checks]:
     """Run every checker, and decide. `limits`: the claims of the experiment."""
-    operations, reads = recording.operations, observed.final_reads
+    scenario, operations, reads, facts, faults = run.scenario, run.operations, run.final_reads, run.facts, run.faults
     # Operations on the store itself are checked against a model of etcd. Linearizability covers those on objects.
     objects = [o for o in operations if o.store is None and o.type not in AVAILABILITY_ONLY]
-    facts = Facts.of(operations)
     linear = linearizability.check_columns(columns := Columns.of(objects))
     lost = [*durability.lost_writes(objects, reads), *store_durability.lost_writes(facts, reads)]
     unverified = durability.unverified_keys(objects, reads) + store_durability.unverified_keys(facts, reads)
-    too_busy, load_problems = _examine_load(scenario, observed, recording, load, faults, is_real=is_real)
-    is_recovered = observed.not_recovered is None
-    run = RecordedRun(
-        scenario,
-        observed.nodes,
-        operations,
-        reads,
-        recording.watches,
-        recording.events,
-        faults,
-        facts,
-        is_recovered,
-        observed.monitored,
-    )
+    too_busy, load_problems = _examine_load(run, observed, load, is_real=is_real)
     invariants, explanation = check(system.checkers, run, is_overloaded=too_busy is not None)
     claimed = [_recovered(observed, faults), _no_crash(run), *invariants, *_served(scenario, observed), *limits]
     if too_busy is not None:
@@ -203,20 +187,14 @@ def _counterexample(linear: Linearizability, columns: Columns, lost: Sequence[Lo
 
 
 def _examine_load(
-    scenario: Scenario,
-    observed: Observed,
-    recording: Recording,
-    load: Sequence[Operation],
-    faults: Sequence[FaultRecord],
-    *,
-    is_real: bool,
+    run: RecordedRun, observed: Observed, load: Sequence[Operation], *, is_real: bool
 ) -> tuple[str | None, list[str]]:
     """Return why the machine was too busy, if it was, and the problems of the load. Both in sentences."""
-    start_s, end_s = observed.load_start_s, observed.load_end_s
+    scenario, start_s, end_s = run.scenario, observed.load_start_s, observed.load_end_s
     problems = idle_workloads(load, start_s, end_s, _allowed_pauses_s(scenario))
     if not is_real:
         return None, problems
-    first_fault_s = min((fault.injected_s for fault in faults), default=end_s)
+    first_fault_s = min((fault.injected_s for fault in run.faults), default=end_s)
     rates_per_s = {
         name: arrivals.rate_per_s
         for name, arrivals in observed.arrivals.items()
@@ -225,8 +203,8 @@ def _examine_load(
     missing = unsent(load, rates_per_s, start_s, first_fault_s)
     sign = missing or overload(
         load,
-        recording.events,
-        observed.nodes,
+        run.events,
+        run.nodes,
         observed.timers,
         timings=scenario.topology.timings,
         ready_s=observed.ready_s,

@@ -23,5 +23,5 @@ def real(
 ) -> AbstractAsyncContextManager[World]:
     """Open the real world. See `ha.world.real`."""
     assert directory is not None, "disks and logs need a directory"
-    preload = [program.partition(":")[0] for program in programs]
+    preload = [program.partition(":")[0] for program in sorted(programs)]
     return open_world(nodes=nodes, directory=directory, seed=seed, preload=preload, zygote=zygote, network=network)

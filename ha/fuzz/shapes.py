@@ -11,6 +11,7 @@ from typing import TypeVar
 import msgspec
 
 from ha.spec import NodeGroup, Role, Timings, TimingsName, Topology
+from ha.spec.engines import engine_of
 from ha.spec.timings import FAST, UPSTREAM
 from ha.world import Random
 
@@ -68,7 +69,7 @@ def draw_topology(random: Random, largest: Topology, *, alone: bool) -> Topology
         counts["worker"] = pick(random, [(1 if count < workers else 12, count) for count in range(workers + 1)])
     name, timings = pick(random, _TIMINGS if alone else _CONTROL_PLANE_TIMINGS)
     external = "etcd" in counts
-    is_stock = largest.etcd.engine == "pysyncobj-stock"
+    is_stock = not engine_of(largest, "etcd").has_own_raft
     ours = _SNAPSHOT_COUNTS_ALONE if alone else _SNAPSHOT_COUNTS
     snapshots = _SNAPSHOT_COUNTS_OF_STOCK if is_stock else ours
     snapshot_count = pick(random, snapshots)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:  # `ha status` needs neither
 class System(Protocol):
     """A kind of replicated system."""
 
-    programs: Sequence[str]
+    programs: Collection[str]
     """What its nodes may run, as ``module:function``. The real world imports these in advance."""
     checkers: Sequence[Checker]
     """Its invariants. Linearizability, durability, crashes and recovery are checked for every system."""

@@ -17,8 +17,6 @@ from ha.workload.pacing import Arrivals
 
 
 class CachedRead:
-    """See `ha.workload.load.Driver`."""
-
     def __init__(self, context: ClusterContext) -> None:
         registers = [(name, spec.keys) for name, spec in context.workloads.items() if spec.type == "register"]
         self._keys = [f"{name}-{number}" for name, keys in registers for number in range(keys)] or [context.name]

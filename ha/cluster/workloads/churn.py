@@ -10,7 +10,6 @@ The workload records no operations: the observer records the Pods, and the final
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
 from itertools import count
 
 import trio
@@ -18,8 +17,7 @@ import trio
 from ha.cluster.workloads.configmaps import NAMESPACE
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.deployment import PAUSE
-from ha.cluster.workloads.pods import PodClient
-from ha.history import Operation
+from ha.cluster.workloads.pods import PodWorkload
 from ha.kube.kinds import POD, SERVICE, Object
 from ha.kube.quantity import parse_quantity
 from ha.workload.pacing import Arrivals
@@ -29,12 +27,11 @@ _MILLICORES_PER_CORE = 600
 """What a Pod requests, for each processor of a node."""
 
 
-class Churn:
-    """See `ha.workload.load.Driver`. Each arrival replaces the oldest Pod."""
+class Churn(PodWorkload):
+    """Each arrival replaces the oldest Pod."""
 
     def __init__(self, context: ClusterContext) -> None:
-        self._context = context
-        self._api = PodClient(context)
+        super().__init__(context)
         self._numbers = count()
         self._pods: deque[str] = deque()
         self._cpu_m = 0
@@ -65,10 +62,6 @@ class Churn:
             nursery.start_soon(replace_pods)
             await until.wait()
             nursery.cancel_scope.cancel()
-
-    async def read_back(self) -> Sequence[Operation]:
-        await self._api.aclose()
-        return []
 
     async def _create(self) -> None:
         app, number = self._context.name, next(self._numbers)

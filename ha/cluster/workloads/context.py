@@ -11,6 +11,7 @@ import trio
 
 from ha.cluster.workloads.clients import ApiClient, Connection, StoreClient
 from ha.history import Operation
+from ha.kube.client import KubeClient
 from ha.workload import Arrivals, Context
 from ha.world import Address
 
@@ -41,6 +42,10 @@ class ClusterContext(Context):
             )
             for number in range(self.spec.clients)
         ]
+
+    def kube_client(self) -> KubeClient:
+        """Return a client of the API whose requests are not recorded."""
+        return KubeClient(self.host.net, self.endpoint, user_agent="ha-workload", timeout_s=self.timeout_s)
 
     def store_client(self, number: int) -> StoreClient:
         """Return a new client of an etcd member. Consecutive numbers get consecutive members."""

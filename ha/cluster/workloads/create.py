@@ -14,8 +14,6 @@ from ha.workload.pacing import Arrivals
 
 
 class Create:
-    """See `ha.workload.load.Driver`."""
-
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._clients = context.api_clients()

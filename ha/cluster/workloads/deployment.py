@@ -16,7 +16,6 @@ from ha.cluster.workloads.configmaps import NAMESPACE as WORKLOAD_NAMESPACE
 from ha.cluster.workloads.context import ClusterContext
 from ha.history import Operation
 from ha.http import HttpError
-from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import DEPLOYMENT, NAMESPACE, STATEFUL_SET, Kind, Object
 from ha.workload import NotSetUpError
@@ -26,16 +25,12 @@ PAUSE = "pause:3.10"
 
 
 class Deployment:
-    """See `ha.workload.load.Driver`."""
-
     kind: ClassVar[Kind] = DEPLOYMENT
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._name = ("web" if self.kind is DEPLOYMENT else "db") + context.name.removeprefix(context.spec.type)
-        self._client = KubeClient(
-            context.host.net, context.endpoint, user_agent="ha-workload", timeout_s=context.timeout_s
-        )
+        self._client = context.kube_client()
         self._error = "no response"
 
     async def set_up(self) -> None:

@@ -5,15 +5,11 @@ It records no operations. The observer of the cluster sees the evicted Pods, and
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 import trio
 
 import ha
-from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.deployment import manifest
-from ha.cluster.workloads.pods import PodClient
-from ha.history import Operation
+from ha.cluster.workloads.pods import PodWorkload
 from ha.kube.kinds import DEPLOYMENT, POD_DISRUPTION_BUDGET
 from ha.workload.pacing import Arrivals
 
@@ -21,13 +17,7 @@ _PROBE = {"tcpSocket": {"port": 9376}, "initialDelaySeconds": 1, "periodSeconds"
 """A new Pod is unready for a second, so that a fast replacement cannot hide an exceeded budget."""
 
 
-class Eviction:
-    """See `ha.workload.load.Driver`."""
-
-    def __init__(self, context: ClusterContext) -> None:
-        self._context = context
-        self._api = PodClient(context)
-
+class Eviction(PodWorkload):
     async def set_up(self) -> None:
         await self._api.set_up(self._deploy)
 
@@ -36,10 +26,6 @@ class Eviction:
             nursery.start_soon(self._drain, arrivals, until)
             await until.wait()
             nursery.cancel_scope.cancel()
-
-    async def read_back(self) -> Sequence[Operation]:
-        await self._api.aclose()
-        return []
 
     async def _deploy(self) -> None:
         name, replicas = self._context.name, self._context.spec.replicas

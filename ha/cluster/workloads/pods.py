@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TypeVar
@@ -12,8 +12,8 @@ import trio
 from ha.cluster.workloads.configmaps import NAMESPACE as WORKLOAD_NAMESPACE
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.deployment import PAUSE, manifest
+from ha.history import Operation
 from ha.http import HttpError
-from ha.kube.client import KubeClient
 from ha.kube.conditions import condition_status
 from ha.kube.errors import ApiError
 from ha.kube.kinds import DEPLOYMENT, NAMESPACE, NODE, POD, Kind, Object
@@ -32,9 +32,7 @@ class PodClient:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._client = KubeClient(
-            context.host.net, context.endpoint, user_agent="ha-workload", timeout_s=context.timeout_s
-        )
+        self._client = context.kube_client()
         self._error = "no response"
 
     async def set_up(self, requests: Callable[[], Awaitable[T]]) -> T:
@@ -131,6 +129,18 @@ class PodClient:
             except (ApiError, HttpError) as error:
                 self._error = str(error)
                 await backoff.pause()
+
+
+class PodWorkload:
+    """The base of drivers that use a `PodClient` and have nothing to read back."""
+
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context
+        self._api = PodClient(context)
+
+    async def read_back(self) -> Sequence[Operation]:
+        await self._api.aclose()
+        return []
 
 
 def _is_ready(pod: Object, app: str) -> bool:

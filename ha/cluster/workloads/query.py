@@ -35,15 +35,11 @@ _BOUNDS = ("revision", "min_mod_revision", "max_mod_revision", "min_create_revis
 
 
 class Query:
-    """See `ha.workload.load.Driver`."""
-
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         net, timeout_s = context.host.net, context.timeout_s
         store = self._store = EtcdClient(net, list(context.members.values()), timeout_s=timeout_s)
-        self._api = (
-            KubeClient(net, context.server, user_agent="ha-workload", timeout_s=timeout_s) if context.server else None
-        )
+        self._api = context.kube_client() if context.server else None
         self._queries = _ApiQueries(context, self._api, store) if self._api else _StoreQueries(context, store)
 
     async def set_up(self) -> None:

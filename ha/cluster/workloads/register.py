@@ -24,8 +24,6 @@ _CAS = 0.5
 
 
 class Register:
-    """See `ha.workload.load.Driver`."""
-
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._keys = [f"{context.name}-{number}" for number in range(context.spec.keys)]

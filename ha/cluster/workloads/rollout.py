@@ -13,19 +13,18 @@ from itertools import count
 import trio
 
 from ha.cluster.workloads.context import ClusterContext
-from ha.cluster.workloads.pods import PodClient
+from ha.cluster.workloads.pods import PodWorkload
 from ha.history import Operation, OperationType
 from ha.kube.kinds import DEPLOYMENT, POD
 from ha.workload.pacing import Arrivals
 from ha.workload.recorder import Reply
 
 
-class Rollout:
-    """See `ha.workload.load.Driver`. Each operation creates a Deployment. It is deleted afterwards."""
+class Rollout(PodWorkload):
+    """Each operation creates a Deployment. It is deleted afterwards."""
 
     def __init__(self, context: ClusterContext) -> None:
-        self._context = context
-        self._api = PodClient(context)
+        super().__init__(context)
         self._numbers = count()
         self._existing: dict[str, None] = {}
         """The Deployments that are not deleted yet."""
@@ -50,8 +49,7 @@ class Rollout:
         with trio.move_on_after(self._context.patience_s):
             for name in list(self._existing):
                 await self._delete(name)
-        await self._api.aclose()
-        return []
+        return await super().read_back()
 
     def _new_name(self) -> str:
         name = f"{self._context.name}-{next(self._numbers)}"
@@ -63,22 +61,14 @@ class Rollout:
         del self._existing[name]
 
 
-class Replacement:
-    """See `ha.workload.load.Driver`. Each operation deletes a Pod of the same Deployment."""
-
-    def __init__(self, context: ClusterContext) -> None:
-        self._context = context
-        self._api = PodClient(context)
+class Replacement(PodWorkload):
+    """Each operation deletes a Pod of the same Deployment."""
 
     async def set_up(self) -> None:
         await self._api.set_up(partial(self._api.deploy, self._context.name))
 
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
         await _operate(self._context, "replacement", lambda: self._context.name, self._replace, arrivals, until)
-
-    async def read_back(self) -> Sequence[Operation]:
-        await self._api.aclose()
-        return []
 
     async def _replace(self, name: str) -> None:
         victim = self._context.host.random.choice(await self._api.wait_ready(name, 1))

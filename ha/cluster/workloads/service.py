@@ -61,8 +61,6 @@ class ServiceClient(Connection):
 
 
 class Service:
-    """See `ha.workload.load.Driver`."""
-
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._clients: list[ServiceClient] = []

@@ -41,8 +41,6 @@ _ABSENT = (0, "")
 
 
 class Store(StoreDriver):
-    """See `ha.workload.load.Driver`."""
-
     def __init__(self, context: ClusterContext) -> None:
         super().__init__(
             context,

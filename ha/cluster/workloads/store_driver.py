@@ -42,7 +42,7 @@ def all_keys(workload: str) -> Range:
 
 
 class StoreDriver:
-    """See `ha.workload.load.Driver`. `generator` makes the generator of a client for these keys."""
+    """`generator` makes the generator of a client for these keys."""
 
     def __init__(
         self, context: ClusterContext, generator: Callable[[StoreClient, Sequence[str]], RequestGenerator]

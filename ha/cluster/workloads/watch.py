@@ -33,8 +33,6 @@ _ANY_MEMBER, _API = "any member", "API"
 
 
 class Watch:
-    """See `ha.workload.load.Driver`."""
-
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._watchers = [self._watcher(number) for number in range(context.spec.clients)]

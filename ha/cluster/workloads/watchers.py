@@ -23,7 +23,7 @@ from ha.etcd.errors import CompactedError, EtcdError
 from ha.history.store import Version
 from ha.history.watch import WatchBegun, WatchedEvent, WatchEnded, WatchMessage
 from ha.http import HttpError
-from ha.kube.client import KubeClient, WatchEvent
+from ha.kube.client import WatchEvent
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, Object
 from ha.workload.pacing import Backoff
@@ -177,9 +177,7 @@ class ApiWatcher(Watcher):
 
     def __init__(self, context: ClusterContext, number: int, *, name: str | None) -> None:
         super().__init__(context, number)
-        self._client = KubeClient(
-            context.host.net, context.endpoint, user_agent="ha-workload", timeout_s=context.timeout_s
-        )
+        self._client = context.kube_client()
         self._field_selector = "" if name is None else f"metadata.name={name}"
         self._interest = objects(name)
 

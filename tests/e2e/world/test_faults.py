@@ -11,8 +11,8 @@ import pytest
 import trio
 
 from ha.chaos import Injector
-from ha.cluster.cluster import PROGRAMS, Cluster
-from ha.cluster.plan import plan
+from ha.cluster.cluster import Cluster
+from ha.cluster.plan import PROGRAMS, plan
 from ha.cluster.view import View
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import EtcdError

@@ -11,8 +11,8 @@ import trio
 
 from ha.chaos import Victim
 from ha.chaos.actions import KillAction, PauseAction, RestartAction, StopAction
-from ha.cluster.cluster import PROGRAMS, Cluster
-from ha.cluster.plan import plan
+from ha.cluster.cluster import Cluster
+from ha.cluster.plan import PROGRAMS, plan
 from ha.experiment.worlds import real
 from tests.simulation.test_overlaps import NODE, TOPOLOGY
 
