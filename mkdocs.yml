@@ -63,5 +63,6 @@ nav:
       - Limits of the Kubernetes API: explanation/kubernetes-limits.md
       - Decisions: explanation/decisions.md
   - Contributing:
+      - Extend ha: contributing/extending.md
       - Glossary: contributing/glossary.md
       - Dependencies: contributing/dependencies.md
