@@ -215,13 +215,17 @@ class Processes(Protocol):
         """Every process exit on this node from now on, in order. Ends when the world closes."""
         ...
 
-    def execute(self, argv: Sequence[str], *, disk_faults: bool = False) -> NoReturn:
+    def execute(
+        self, argv: Sequence[str], *, env: Mapping[str, str] | None = None, disk_faults: bool = False
+    ) -> NoReturn:
         """Replace the calling process with the executable at the path ``argv[0]``, as execve(2) does.
 
         The process keeps its pid, name, labels, node and log. Its working directory is the disk of this process, and
-        its environment is empty. Faults that work inside a process no longer affect it. Its connections to other nodes
-        are disturbed at the other end, if it dials from `external_source` or to a listener with `identify`. With
-        `disk_faults`, slow disks and disk errors still affect it. Then every sync takes about 0.1 ms longer.
+        `env` is its whole environment. Faults that work inside a process no longer affect it. With `disk_faults`, slow
+        disks and disk errors still do. Then every sync takes about 0.1 ms longer.
+
+        On a network of namespaces, all link faults affect it. On loopback, its connections to other nodes are disturbed
+        at the other end, if it dials from `external_source` or to a listener with `identify`.
 
         Raises OSError. Only the real world supports this; `ha.spec` rejects scenarios that need it elsewhere.
         """

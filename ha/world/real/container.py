@@ -67,9 +67,18 @@ class RealContainer:
     """Implements `ha.world.Container`."""
 
     def __init__(
-        self, disk: Path, spec: ContainerSpec, files: Mapping[str, bytes], serve_network: Callable[[int], None]
+        self,
+        disk: Path,
+        spec: ContainerSpec,
+        files: Mapping[str, bytes],
+        serve_network: Callable[[int], None],
+        prepare: Callable[[], None] | None = None,
     ) -> None:
-        """`disk` is the directory of this process. `serve_network` starts `pod_network.serve` in the background."""
+        """`disk` is the directory of this process. `serve_network` starts `pod_network.serve` in the background.
+
+        `prepare` is called before this process enters the namespaces of the container.
+        """
+        self._prepare = prepare
         self._disk, self._spec, self._files, self._serve_network = disk, spec, files, serve_network
         self._root = disk / "root"
         self._capabilities = _ROOT_CAPABILITIES
@@ -168,6 +177,8 @@ class RealContainer:
     def _enter_namespaces(self) -> subprocess.Popen[bytes]:
         for old in ("root", "changes", "work"):  # of the container's last run
             shutil.rmtree(self._disk / old, ignore_errors=True)
+        if self._prepare is not None:
+            self._prepare()
         parent, uid, gid = os.getppid(), os.getuid(), os.getgid()
         try:
             namespaces = _CLONE_NEWNS | _CLONE_NEWUTS | _CLONE_NEWPID

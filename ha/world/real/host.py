@@ -32,6 +32,7 @@ from ha.world import (
 from ha.world.log_format import log_line
 from ha.world.real import node_sockets
 from ha.world.real.container import RealContainer
+from ha.world.real.namespaces.enclosure import forbid_capabilities, unmount_hosts
 from ha.world.real.network import shared_subnet
 from ha.world.real.resource_usage import measure_process, measure_processes
 from ha.world.real.system_info import read_system_info
@@ -124,12 +125,14 @@ class NodeProcesses:
         directory: Path,
         intercept_syncs: Callable[[], None],
         serve_network: Callable[[int], None],
+        *,
+        has_namespaces: bool = False,
     ) -> None:
         """`intercept_syncs`: lets disk faults affect the program that this process executes next.
 
-        `serve_network`: see `RealContainer`.
+        `serve_network`: see `RealContainer`. `has_namespaces`: the run is on a network of namespaces.
         """
-        self._serve_network = serve_network
+        self._serve_network, self._has_namespaces = serve_network, has_namespaces
         self._zygote = zygote
         self._node = node
         self._directory = directory
@@ -164,7 +167,9 @@ class NodeProcesses:
     def exits(self) -> AsyncIterator[ProcessExit]:
         return self._zygote.exits(lambda exited: exited.exit)
 
-    def execute(self, argv: Sequence[str], *, disk_faults: bool = False) -> NoReturn:
+    def execute(
+        self, argv: Sequence[str], *, env: Mapping[str, str] | None = None, disk_faults: bool = False
+    ) -> NoReturn:
         """Only the standard streams stay open. `ha.world.real.lifeline` still applies, since it survives execve."""
         self._directory.mkdir(parents=True, exist_ok=True)
         os.chdir(self._directory)
@@ -172,7 +177,9 @@ class NodeProcesses:
             signals.signal(number, signals.SIG_DFL)
         if disk_faults:
             self._intercept_syncs()
-        os.execve(argv[0], list(argv), {})  # noqa: S606  (no shell is the point)
+        if self._has_namespaces:
+            forbid_capabilities()
+        os.execve(argv[0], list(argv), env or {})  # noqa: S606  (no shell is the point)
 
     async def listen(self) -> Listener | None:
         return await node_sockets.listen(self._directory)
@@ -200,7 +207,8 @@ class NodeProcesses:
         return self._directory.parents[2] / "logs" / self._node / f"{name}.log"
 
     def container(self, spec: ContainerSpec, files: Mapping[str, bytes]) -> Container:
-        return RealContainer(self._directory, spec, files, self._serve_network)
+        prepare = unmount_hosts if self._has_namespaces else None
+        return RealContainer(self._directory, spec, files, self._serve_network, prepare)
 
 
 class NoProcesses:
@@ -233,7 +241,7 @@ class NoProcesses:
         return
         yield
 
-    def execute(self, argv: Sequence[str], *, disk_faults: bool = False) -> NoReturn:  # noqa: ARG002  (the protocol)
+    def execute(self, argv: Sequence[str], **_options: object) -> NoReturn:
         raise OSError(f"cannot become {argv[0]}: a client is no node")
 
     async def listen(self) -> Listener | None:

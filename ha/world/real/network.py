@@ -116,6 +116,9 @@ class Subnet:
 class LoopbackNetwork:
     """Implements `ha.world.Network` for one address."""
 
+    is_private = False
+    """Whether the network belongs to this run alone. Then all ports are free, and all peers are trusted."""
+
     def __init__(
         self,
         address: str,
@@ -132,6 +135,9 @@ class LoopbackNetwork:
         self._tls_client = cache(TlsClient)
         self._address, self._routes = address, routes
         self._nodes = None if disks is None else NodeFinder(disks)
+
+    def _port(self, port: int) -> int:
+        return port if self.is_private else actual_port(port)
 
     async def dial(self, address: Address, *, tls: Credentials | None = None) -> Stream:
         tls = tls or self._tls.get(address.port)
@@ -152,7 +158,7 @@ class LoopbackNetwork:
         try:
             sock.setsockopt(socket.IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, 1)
             await sock.bind((self._address, 0))
-            await sock.connect((address.ip, actual_port(address.port)))
+            await sock.connect((address.ip, self._port(address.port)))
         except BaseException:
             sock.close()
             raise
@@ -174,7 +180,7 @@ class LoopbackNetwork:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if address is not None:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-            await sock.bind((address or self._address, actual_port(port)))
+            await sock.bind((address or self._address, self._port(port)))
             sock.listen(_BACKLOG)
         except BaseException:
             sock.close()
@@ -190,6 +196,8 @@ class LoopbackNetwork:
         self, sock: trio.socket.SocketType, dialler: Address, *, identify: bool
     ) -> SocketStream | RoutedStream | None:
         """Return the stream of a new connection. Return None if its user is not trusted or its node is unknown."""
+        if self.is_private:
+            return SocketStream(sock)
         dialled = find_socket(dialler, Address(*sock.getsockname()))
         if dialled is None or not dialled.is_trusted:
             return None
@@ -206,10 +214,10 @@ class LoopbackNetwork:
 
     async def serve_datagrams(self, port: int, respond: Callable[[bytes], bytes]) -> None:
         with trio.socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-            await sock.bind((self._address, actual_port(port)))
+            await sock.bind((self._address, self._port(port)))
             while True:
                 request, sender = await sock.recvfrom(_DATAGRAM_BYTES_MAX)
-                if is_trusted_sender(Address(*sender)) and (response := respond(request)):
+                if (self.is_private or is_trusted_sender(Address(*sender))) and (response := respond(request)):
                     await sock.sendto(response, sender)
 
     async def copy(self, source: Stream, sink: Stream, count: Callable[[int], None]) -> CopyResult:

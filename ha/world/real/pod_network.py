@@ -1,11 +1,11 @@
-"""Emulates a Pod's network for the commands of a container, which share the machine's network.
+"""Emulates a Pod's network for the commands of a container, which share the network of the machine or of their node.
 
 The kernel suspends each bind(2) and connect(2) of a command. The process of the container rewrites the address in the
 memory of the command, and lets the call continue. The data of a connection is not relayed.
 
 * ``0.0.0.0`` and ``127.0.0.1`` become the address of the Pod. So replicas can listen on the same port, and other
   machines cannot reach them. The exception is ``0.0.0.0:0``: see `translate`.
-* Privileged ports on cluster addresses become their `actual_port`. So ``wget web`` and DNS work without root.
+* On loopback, privileged ports of the cluster become their `actual_port`. So ``wget web`` and DNS work without root.
 * There is no IPv6, because ``::`` would be every address of the machine.
 
 The same filter makes chown(2) succeed without effect. A container has only one user, so ``chown`` and the
@@ -43,8 +43,8 @@ def translate(address: Address, pod_ip: str) -> Address:
     ``0.0.0.0:0`` is not changed, because clients bind it before they dial another machine.
     """
     ip = pod_ip if address.ip in _OWN and address != (_OWN[0], 0) else address.ip
-    is_in_cluster = ip.split(".")[:2] == pod_ip.split(".")[:2]
-    return Address(ip, actual_port(address.port) if is_in_cluster else address.port)
+    is_moved = ip.startswith("127.") and ip.split(".")[:2] == pod_ip.split(".")[:2]
+    return Address(ip, actual_port(address.port) if is_moved else address.port)
 
 
 def intercept(parent: socket.socket) -> None:

@@ -1,4 +1,6 @@
-"""The real world from outside: nodes as process groups on loopback, forked by the zygote.
+"""The real world from outside: nodes as process groups, forked by the zygote.
+
+`RealWorld` has its nodes on loopback. `NamespacesWorld` gives each a network stack (`ha.world.real.namespaces`).
 
 `open_world` starts the zygote with exec. Forking the caller would not be safe, since the caller runs trio and may have
 threads. The exec loads Python and all imports again, unless the caller forked a zygote before starting trio.
@@ -32,6 +34,7 @@ from typing import Literal
 import trio
 
 from ha.world import (
+    CLIENTS,
     Authority,
     Credentials,
     Disturbance,
@@ -45,10 +48,14 @@ from ha.world import (
     ProcessInfo,
     Signal,
 )
+from ha.world.disturbances import LinkDisturbance
 from ha.world.real.disk import RealDisk
 from ha.world.real.disturbances import Disturbances
 from ha.world.real.host import Log, NoProcesses, RealHost, open_log
 from ha.world.real.log_watch import wait_line
+from ha.world.real.namespaces.access import ClientNetwork, InsideSockets, inside, outside
+from ha.world.real.namespaces.forwarder import Forwarder
+from ha.world.real.namespaces.link_disturbances import LinkDisturbances
 from ha.world.real.network import LoopbackNetwork, Subnet, shared_subnet
 from ha.world.real.resource_usage import proportional_set_size
 from ha.world.real.tls import WARM_UP
@@ -110,7 +117,7 @@ class RealWorld:
                 process=name,
                 address=address,
                 subnet="",
-                net=LoopbackNetwork(address, tls=tls),
+                net=self._client_network(address, tls, CLIENTS if is_load else protocol.OBSERVERS),
                 disk=RealDisk(self._directory / "disks" / "clients" / name),
                 processes=NoProcesses(),
                 random=random.Random(f"{self._setup.seed}/clients/{name}"),  # noqa: S311  (reproducible on purpose)
@@ -119,6 +126,9 @@ class RealWorld:
         finally:
             self._subnet.return_client_address(address)
             os.close(fd)
+
+    def _client_network(self, address: str, tls: Mapping[int, Credentials] | None, _node: str) -> LoopbackNetwork:
+        return LoopbackNetwork(address, tls=tls)
 
     async def boot(self, node: str, name: str, program: str, config: bytes) -> ProcessInfo:
         return await self._zygote.start(node, name, program, config, {}, boot=True)
@@ -167,6 +177,9 @@ class RealWorld:
     async def memory_bytes(self) -> dict[str, int]:
         """Processes that have just ended are missing."""
         pids = {"world/supervisor": os.getpid(), "world/zygote": self._process.pid}
+        if isinstance(ready := self._zygote.ready, protocol.Ready) and ready.pids:
+            pids["world/namespaces"] = self._process.pid
+            pids |= {f"world/{name}": pid for name, pid in ready.pids.items()}
         for node in self._setup.nodes:
             pids |= {f"{node}/{process.name}": process.pid for process in await self.processes(node)}
         sizes = {name: proportional_set_size(pid) for name, pid in pids.items()}
@@ -206,9 +219,15 @@ class RealWorld:
 
     async def start(self) -> None:
         """Send the setup and wait for the imports. Raises WorldLostError, or ValueError when an import fails."""
-        await self._zygote.send(self._setup)
+        await self._send_setup()
         import_module("ha.world.real.authority")  # for `authority`, while the zygote is busy with its own imports
         await self._zygote.wait_ready()
+
+    async def _send_setup(self) -> None:
+        await self._zygote.send(self._setup)
+
+    async def serve(self) -> None:
+        """Do the background work of the world, from `start` until `aclose`."""
 
     async def watch(self, body: trio.CancelScope) -> None:
         """Receive from the zygote until `aclose`. Cancels the body when the zygote dies before that."""
@@ -221,6 +240,80 @@ class RealWorld:
     def lost(self) -> str | None:
         """Why the zygote died. None while it is alive, and after `aclose`."""
         return self._zygote.lost
+
+
+class NamespacesWorld(RealWorld):
+    """The real world on a network of namespaces. The run's 127.n.0.0/16 is its outside, and 10.n.0.0/16 its inside."""
+
+    def __init__(self, process: ZygoteProcess, subnet: Subnet, setup: protocol.Setup) -> None:
+        super().__init__(process, subnet, setup)
+        self._sockets = InsideSockets(self._zygote)
+        self._links = LinkDisturbances(self._zygote, setup.nodes)
+        self._forwarding = trio.CancelScope()
+
+    @property
+    def shared_subnet(self) -> str:
+        return inside(super().shared_subnet)
+
+    def outside(self, ip: str) -> str:
+        return outside(ip) if ip.startswith(inside(f"{self._subnet.prefix}.")) else ip
+
+    def _client_network(self, address: str, tls: Mapping[int, Credentials] | None, node: str) -> LoopbackNetwork:
+        return ClientNetwork(address, self._sockets, node, tls)
+
+    async def impose(self, disturbance: Disturbance) -> Evidence:
+        if isinstance(disturbance, LinkDisturbance):
+            return await self._links.impose(disturbance)
+        return await super().impose(disturbance)
+
+    async def lift(self, disturbance: Disturbance) -> Evidence:
+        if isinstance(disturbance, LinkDisturbance):
+            return await self._links.lift(disturbance)
+        return await super().lift(disturbance)
+
+    async def reset(self, links: Sequence[Link]) -> Evidence:
+        return await self._links.reset(links)
+
+    async def _send_setup(self) -> None:
+        await super()._send_setup()
+        await self._zygote.send_descriptor(self._sockets.zygote_end.fileno())
+
+    async def serve(self) -> None:
+        fd = open_log(self._directory, "world", "forwarder")
+        try:
+            with self._forwarding:
+                await Forwarder(self._zygote, self._sockets, Log(fd)).run()
+        except* WorldLostError:
+            pass  # `watch` reports it
+        finally:
+            os.close(fd)
+
+    async def _close(self) -> None:
+        self._forwarding.cancel()
+        try:
+            await super()._close()
+        finally:
+            self._sockets.close()
+
+
+def _plan_addresses(
+    nodes: Sequence[str], subnet: Subnet, network: str
+) -> tuple[dict[str, str], dict[str, str], str | None]:
+    """Return the addresses and the subnets of the nodes, and the address of the observers. Raises ValueError."""
+    if network == "loopback":
+        return (
+            {n: subnet.node(i) for i, n in enumerate(nodes)},
+            {n: subnet.node_subnet(i) for i, n in enumerate(nodes)},
+            None,
+        )
+    if protocol.OBSERVERS in nodes:
+        raise ValueError(f"a node cannot be named {protocol.OBSERVERS!r} on a network of namespaces")
+    addresses, subnets, _ = _plan_addresses(list(dict.fromkeys([*nodes, CLIENTS])), subnet, "loopback")
+    return (
+        {node: inside(address) for node, address in addresses.items()},
+        {node: inside(block) for node, block in subnets.items()},
+        inside(f"{subnet.prefix}.0.2"),
+    )
 
 
 @asynccontextmanager
@@ -238,15 +331,18 @@ async def open_world(
 
     `directory` is the run directory. The zygote imports the modules in `preload` first, and others when a program needs
     them. `path` is prepended to its ``sys.path``. Raises ValueError when an import fails, and WorldLostError when the
-    zygote dies.
+    zygote dies. A `network` of namespaces adds the node `CLIENTS`, and raises NamespacesRefusedError where the machine
+    does not allow it.
     """
     directory = directory.absolute()  # noqa: ASYNC240  (once, at the start)
     directory.mkdir(parents=True, exist_ok=True)
     subnet = Subnet.claim()
     try:
+        addresses, subnets, observers = _plan_addresses(nodes, subnet, network)
         setup = protocol.Setup(
-            nodes={node: subnet.node(i) for i, node in enumerate(nodes)},
-            subnets={node: subnet.node_subnet(i) for i, node in enumerate(nodes)},
+            nodes=addresses,
+            subnets=subnets,
+            observers=observers,
             directory=str(directory),
             seed=seed,
             preload=list(preload),
@@ -255,7 +351,7 @@ async def open_world(
     except BaseException:
         subnet.release()
         raise
-    world = RealWorld(process, subnet, setup)
+    world = (RealWorld if observers is None else NamespacesWorld)(process, subnet, setup)
     body = trio.CancelScope()
     failure: BaseException | None = None
     try:
@@ -264,6 +360,7 @@ async def open_world(
             try:
                 with body:
                     await world.start()
+                    nursery.start_soon(world.serve)
                     yield world
             finally:
                 await world.aclose()

@@ -144,7 +144,7 @@ class SimProcesses:
 
         return own_exits()
 
-    def execute(self, argv: Sequence[str], *, disk_faults: bool = False) -> NoReturn:  # noqa: ARG002  (the protocol)
+    def execute(self, argv: Sequence[str], **_options: object) -> NoReturn:
         raise AssertionError(f"virtual time cannot run {argv[0]}")
 
     async def listen(self) -> Listener | None:

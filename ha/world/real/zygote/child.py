@@ -36,7 +36,9 @@ from ha.world.real import pod_network
 from ha.world.real.disk import DiskFaults, RealDisk
 from ha.world.real.disturbances import ProcessDisturbances
 from ha.world.real.host import Log, NodeProcesses, RealHost, WallClock
-from ha.world.real.lifeline import die_with_parent, set_process_title
+from ha.world.real.lifeline import adopt_orphans, die_with_parent, set_process_title
+from ha.world.real.namespaces.access import NodeNetwork
+from ha.world.real.namespaces.fabric import Fabric
 from ha.world.real.network import LoopbackNetwork
 from ha.world.real.routes import Routes
 from ha.world.real.shared_memory import SharedMemory
@@ -67,6 +69,8 @@ class ChildSpec:
     shared: SharedMemory
     active: Sequence[ActiveDisturbance]
     clocks: Mapping[str, ClockError]
+    fabric: Fabric | None
+    """None on loopback."""
     is_paused: bool = False
     """Whether it stops itself before it runs its program."""
 
@@ -80,6 +84,9 @@ def run_child(spec: ChildSpec) -> NoReturn:
     try:
         die_with_parent(spec.zygote_pid)
         os.setpgid(0, spec.process_group)  # the zygote does the same, since either may come first
+        adopt_orphans()  # so that its daemons stay its descendants, and receive its signals
+        if spec.fabric is not None:
+            spec.fabric.join(spec.node)
         _reset_process(spec)
         if spec.is_paused:
             os.kill(os.getpid(), signal.SIGSTOP)
@@ -164,10 +171,15 @@ def _new_host(spec: ChildSpec, log: Log, spawn: Callable[..., None]) -> tuple[Re
         process=spec.name,
         address=spec.address,
         subnet=setup.subnets[spec.node],
-        net=LoopbackNetwork(spec.address, routes, disks),
+        net=LoopbackNetwork(spec.address, routes, disks) if spec.fabric is None else NodeNetwork(spec.address),
         disk=RealDisk(directory, disk_faults),
         processes=NodeProcesses(
-            zygote, spec.node, directory, intercept, lambda fd: spawn(pod_network.serve, fd, spec.address)
+            zygote,
+            spec.node,
+            directory,
+            intercept,
+            lambda fd: spawn(pod_network.serve, fd, spec.address),
+            has_namespaces=spec.fabric is not None,
         ),
         random=random.Random(spec.random_seed("host")),  # noqa: S311  (reproducible on purpose)
         log=log,

@@ -11,6 +11,7 @@ normally instead.
 from __future__ import annotations
 
 import socket
+import struct
 import weakref
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
@@ -20,6 +21,7 @@ import msgspec
 import trio
 
 from ha.world import Holds, Link, NotAttestedError, ProcessInfo, Signal
+from ha.world.real.namespaces.refusals import NamespacesRefusedError
 from ha.world.real.zygote import protocol
 
 T = TypeVar("T")
@@ -144,12 +146,20 @@ class ZygoteClient:
             stream.end(self.lost)
 
     async def wait_ready(self) -> None:
-        """Wait until the zygote accepts requests. Raises WorldLostError, or ValueError when the preload failed."""
+        """Wait until the zygote accepts requests. Raises WorldLostError, ValueError, NamespacesRefusedError."""
         await self._ready.wait()
         if isinstance(self.ready, protocol.Failed):
             raise _to_exception(self.ready)
         if self.ready is None:
             raise WorldLostError(self.lost or "closed")
+
+    async def send_descriptor(self, descriptor: int) -> None:
+        """Send an open file with one byte. Raises WorldLostError."""
+        rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack("i", descriptor))]
+        try:
+            await self._stream.socket.sendmsg([b"."], rights)
+        except OSError as error:
+            raise WorldLostError(self.lost or f"the zygote is gone: {error}") from error
 
     async def send(self, request: protocol.Setup | protocol.Request) -> None:
         """Send one complete frame, even when cancelled. Raises WorldLostError."""
@@ -185,6 +195,11 @@ class ZygoteClient:
         reply = await self._request(protocol.List(0, node))
         assert isinstance(reply, protocol.Listed), reply
         return reply.processes
+
+    async def request_network(self, request: protocol.NetworkRequest) -> protocol.NetworkReply:
+        reply = await self._request(request)
+        assert isinstance(reply, protocol.NetworkReply), reply
+        return reply
 
     async def signal(self, node: str, name: str | None, signal: Signal, *, observe: bool) -> dict[str, object]:
         """Send a signal. With `observe`, wait for its effect and return the evidence."""
@@ -257,3 +272,5 @@ def _to_exception(failed: protocol.Failed) -> Exception:
             return OSError(failed.errno, failed.message)
         case "not-attested":
             return NotAttestedError(failed.message)
+        case "refused":
+            return NamespacesRefusedError(failed.message, failed.advice)

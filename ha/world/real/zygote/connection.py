@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import selectors
 import socket
+from collections.abc import Callable
 
 from ha.world.real.zygote import protocol
 
@@ -17,8 +18,16 @@ class Connection:
     Invariant: the socket is registered with the selector for exactly the events that this connection waits for.
     """
 
-    def __init__(self, sock: socket.socket, node: str | None, selector: selectors.BaseSelector) -> None:
+    def __init__(
+        self,
+        sock: socket.socket,
+        node: str | None,
+        selector: selectors.BaseSelector,
+        translate: Callable[[protocol.Message], protocol.Message] | None = None,
+    ) -> None:
+        """`translate` is applied to every message that is sent."""
         sock.setblocking(False)
+        self._translate = translate
         self.node = node
         self.is_closed = False
         self.is_paused = False
@@ -52,7 +61,7 @@ class Connection:
         """Queue a message and send what the socket accepts. Closes when the client leaves too much data unread."""
         if self.is_closed:
             return
-        self._queued += protocol.encode_frame(message)
+        self._queued += protocol.encode_frame(self._translate(message) if self._translate else message)
         self._flush()
         if len(self._queued) > _MAX_QUEUE_BYTES:
             self.close()

@@ -25,12 +25,19 @@ class Node:
     name: str
     address: str
     is_up: bool = False
+    is_shutting_down: bool = False
+    """Whether all its processes were terminated, and it has not booted since."""
     group: int | None = None
     """The process group of all its processes."""
     processes: dict[str, ProcessInfo] = field(default_factory=dict)
     incarnations: dict[str, int] = field(default_factory=dict)
     """How often a process of each name has started."""
     holds: Holds = field(default_factory=Holds)
+
+    @property
+    def has_halted(self) -> bool:
+        """Whether it was switched off in order, and its last process has exited."""
+        return not self.processes and (self.is_shutting_down or self.holds.keep("down", None))
 
     def listing(self) -> list[ProcessInfo]:
         """All processes, sorted by name."""
@@ -85,6 +92,9 @@ class ProcessTable:
         node.incarnations[info.name] = node.incarnations.get(info.name, 0) + 1
         self._by_pid[info.pid] = node, info
         return node.group
+
+    def __contains__(self, pid: int) -> bool:
+        return pid in self._by_pid
 
     def remove(self, pid: int) -> tuple[Node, ProcessInfo] | None:
         """Remove a reaped process. Returns None when it is not in the table."""

@@ -14,12 +14,14 @@ It also forwards `SetHolds` to the processes of its node, which do not answer.
 
 from __future__ import annotations
 
-from typing import Generic, Literal, TypeAlias, TypeVar
+from typing import Final, Generic, Literal, TypeAlias, TypeVar
 
 import msgspec
 
-from ha.world import Disturbance, Holds, Link, ProcessExit, ProcessInfo, Signal
+from ha.world import Address, Disturbance, Holds, Link, ProcessExit, ProcessInfo, Signal
 
+OBSERVERS: Final = "observers"
+"""On a network of namespaces, the node of the clients that no fault may reach. It runs no process."""
 _MAX_FRAME_BYTES = 64 << 20
 
 
@@ -35,6 +37,8 @@ class Setup(msgspec.Struct, frozen=True):
     directory: str
     seed: int
     preload: list[str]
+    observers: str | None = None
+    """On a network of namespaces, the address of `OBSERVERS`. The channel for `OpenSockets` follows the frame."""
 
 
 class Start(msgspec.Struct, frozen=True, tag=True):
@@ -124,11 +128,46 @@ class DisturbancesSet(msgspec.Struct, frozen=True, tag=True):
     clock_offset_s: float
 
 
-Request: TypeAlias = Start | List | SendSignal | SetHolds | SetDisturbances | DisturbancesSet | Close
+class OpenSockets(msgspec.Struct, frozen=True, tag=True):
+    """Create sockets on a node, and send them over the channel of the `Setup`. `kind`: stream or datagram."""
+
+    id: int
+    node: str
+    kind: int
+    count: int
+
+
+class ListPorts(msgspec.Struct, frozen=True, tag=True):
+    """List what listens on all nodes."""
+
+    id: int
+
+
+class CountConnections(msgspec.Struct, frozen=True, tag=True):
+    """Count the connections that use these links. With `reset`, break and count those that were dialled over them."""
+
+    id: int
+    links: list[Link]
+    reset: bool
+
+
+class SetLinks(msgspec.Struct, frozen=True, tag=True):
+    """Replace the disturbances of the switch, by number."""
+
+    id: int
+    active: dict[int, Disturbance]
+
+
+NetworkRequest: TypeAlias = OpenSockets | ListPorts | CountConnections | SetLinks
+"""Only from the supervisor, and only on a network of namespaces."""
+Request: TypeAlias = Start | List | SendSignal | SetHolds | SetDisturbances | DisturbancesSet | Close | NetworkRequest
 
 
 class Ready(msgspec.Struct, frozen=True, tag=True):
     """The zygote has imported the preload and accepts requests."""
+
+    pids: dict[str, int] = {}
+    """The processes of the testbed in a network of namespaces, by name."""
 
 
 class Started(msgspec.Struct, frozen=True, tag=True):
@@ -143,6 +182,30 @@ class Listed(msgspec.Struct, frozen=True, tag=True):
 
     id: int
     processes: list[ProcessInfo]
+
+
+class Port(msgspec.Struct, frozen=True):
+    """A listening socket, and a node that reaches it."""
+
+    address: Address
+    is_udp: bool
+    dial_from: str
+
+
+class Frames(msgspec.Struct, frozen=True):
+    """What a disturbance did: see `ha.world.real.namespaces.links.Effects`."""
+
+    links: list[tuple[Link, dict[str, int]]]
+    overflow: int
+
+
+class NetworkReply(msgspec.Struct, frozen=True, tag=True):
+    """Answers a `NetworkRequest`."""
+
+    id: int
+    ports: list[Port] = []
+    connections: int = 0
+    lifted: dict[int, Frames] = {}
 
 
 class SignalSent(msgspec.Struct, frozen=True, tag=True):
@@ -176,16 +239,17 @@ class Closing(msgspec.Struct, frozen=True, tag=True):
     id: int
 
 
-ErrorKind: TypeAlias = Literal["value", "lookup", "os", "not-attested"]
+ErrorKind: TypeAlias = Literal["value", "lookup", "os", "not-attested", "refused"]
 
 
 class Failed(msgspec.Struct, frozen=True, tag=True):
-    """A request was rejected. `errno` is set for ``"os"``. Id 0: the preload failed."""
+    """A request was rejected. `errno` is set for ``"os"``, `advice` for ``"refused"``. Id 0: the setup failed."""
 
     id: int
     kind: ErrorKind
     message: str
     errno: int = 0
+    advice: str = ""
 
 
 class Exited(msgspec.Struct, frozen=True, tag=True):
@@ -195,7 +259,7 @@ class Exited(msgspec.Struct, frozen=True, tag=True):
     exit: ProcessExit
 
 
-Reply: TypeAlias = Started | Listed | SignalSent | HoldsSet | AllDisturbancesSet | Closing | Failed
+Reply: TypeAlias = Started | Listed | SignalSent | HoldsSet | AllDisturbancesSet | NetworkReply | Closing | Failed
 Message: TypeAlias = Ready | Reply | Exited | SetDisturbances | SetHolds
 
 T = TypeVar("T")

@@ -11,6 +11,9 @@ The supervisor's connection has authority over all nodes, that of a process only
 blocks on a connection. It queues what a client does not read, and drops the client at a limit. It does not read from a
 paused process, so that a paused node starts nothing.
 
+A process adopts the orphans among its descendants. So an orphan reaches the zygote only when its process has exited,
+and the zygote kills it. On a network of namespaces, an `Enclosure` surrounds the zygote and all processes.
+
 After a `Close` request, or when the supervisor's connection ends, the zygote kills all process groups, reaps them and
 exits. When the zygote itself is killed, the kernel kills its children (`ha.world.real.lifeline`).
 """
@@ -28,10 +31,12 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import NoReturn
 
-from ha.world import SIGNALS, ProcessExit, ProcessInfo, Signal, external_source
+from ha.world import SIGNALS, NotAttestedError, ProcessExit, ProcessInfo, Signal, external_source
 from ha.world.real import tls
 from ha.world.real.host import Log, open_log
 from ha.world.real.lifeline import adopt_orphans, set_process_title
+from ha.world.real.namespaces.enclosure import Enclosure
+from ha.world.real.namespaces.refusals import NamespacesRefusedError
 from ha.world.real.shared_memory import SharedMemory
 from ha.world.real.system_info import read_system_info
 from ha.world.real.zygote import heap, protocol
@@ -39,7 +44,7 @@ from ha.world.real.zygote.child import ChildSpec, run_child
 from ha.world.real.zygote.connection import Connection
 from ha.world.real.zygote.process_table import Node, ProcessTable
 from ha.world.real.zygote.programs import import_module, load_program
-from ha.world.real.zygote.signals import PendingSignal, descendants
+from ha.world.real.zygote.signals import PendingSignal, children, descendants
 
 _STDERR = 2
 
@@ -67,8 +72,8 @@ class _PendingDisturbances:
 
 
 class Zygote:
-    def __init__(self, supervisor: socket.socket, setup: protocol.Setup) -> None:
-        self._setup = setup
+    def __init__(self, supervisor: socket.socket, setup: protocol.Setup, enclosure: Enclosure | None) -> None:
+        self._setup, self._enclosure = setup, enclosure
         self._directory = Path(setup.directory)
         self._table = ProcessTable(setup.nodes)
         self._selector = selectors.DefaultSelector()
@@ -80,7 +85,9 @@ class Zygote:
         """By the id of the request."""
         self._connections: dict[int, Connection] = {}
         """By pid."""
-        self._supervisor = Connection(supervisor, None, self._selector)
+        self._supervisor = Connection(
+            supervisor, None, self._selector, enclosure.with_machine_pids if enclosure else None
+        )
         self._wakeup, self._wake = socket.socketpair()
         for end in (self._wakeup, self._wake):
             end.setblocking(False)
@@ -130,6 +137,8 @@ class Zygote:
             reply = protocol.Failed(request.id, "value", str(error))
         except LookupError as error:
             reply = protocol.Failed(request.id, "lookup", str(error))
+        except NotAttestedError as error:
+            reply = protocol.Failed(request.id, "not-attested", str(error))
         except OSError as error:
             reply = protocol.Failed(request.id, "os", error.strerror or str(error), error.errno or 0)
         if reply is not None:
@@ -144,23 +153,33 @@ class Zygote:
                 return protocol.Listed(request.id, self._node(connection, request.node).listing())
             case protocol.SendSignal():
                 return self._signal(connection, request)
-            case protocol.SetHolds() if connection is self._supervisor:
+            case protocol.DisturbancesSet():
+                if request.id in self._disturbances:  # else the process was paused, and the reply is already sent
+                    self._disturbances[request.id].add_answer(connection, request)
+                return None
+        if connection is not self._supervisor:
+            raise protocol.ProtocolError(f"{type(request).__name__} from a process")
+        return self._execute_for_supervisor(request)
+
+    def _execute_for_supervisor(
+        self, request: protocol.SetHolds | protocol.SetDisturbances | protocol.Close | protocol.NetworkRequest
+    ) -> protocol.Reply | None:
+        match request:
+            case protocol.SetHolds():
                 node = self._table.node(request.node)
                 node.holds = request.holds
                 for info in node.processes.values():
                     self._connections[info.pid].send(request)
+                self._power_off_if_halted(node)
                 return protocol.HoldsSet(request.id)
-            case protocol.SetDisturbances() if connection is self._supervisor:
+            case protocol.SetDisturbances():
                 self._set_disturbances(request)
-            case protocol.DisturbancesSet():
-                if request.id in self._disturbances:  # else the process was paused, and the reply is already sent
-                    self._disturbances[request.id].add_answer(connection, request)
-            case protocol.Close() if connection is self._supervisor:
-                connection.send(protocol.Closing(request.id))
+                return None
+            case protocol.Close():
+                self._supervisor.send(protocol.Closing(request.id))
                 raise _Closed
-            case _:
-                raise protocol.ProtocolError(f"{type(request).__name__} from a process")
-        return None
+        assert self._enclosure is not None, "only a network of namespaces receives such requests"
+        return self._enclosure.execute(request)
 
     def _node(self, connection: Connection, requested: str) -> Node:
         """The node that a request concerns. Processes have authority over their own node only."""
@@ -179,6 +198,10 @@ class Zygote:
         incarnation = self._table.check_start(node, request.name, boot=is_boot)
         if not self._has_forked:
             self._prepare_first_fork()
+        if is_boot:
+            node.is_shutting_down = False
+            if self._enclosure:
+                self._enclosure.fabric.power_on(node.name)
         ours, theirs = socket.socketpair()
         log_fd = open_log(self._directory, node.name, request.name)
         spec = ChildSpec(
@@ -196,6 +219,7 @@ class Zygote:
             shared=self._shared,
             active=self._active,
             clocks=self._clocks,
+            fabric=self._enclosure.fabric if self._enclosure else None,
             is_paused=node.holds.keep("paused", request.name),
         )
         try:
@@ -210,6 +234,8 @@ class Zygote:
             os.close(log_fd)
         info = ProcessInfo(name=request.name, pid=pid, program=request.program, labels=request.labels)
         group = self._table.add(node, info)
+        if self._enclosure:
+            self._enclosure.add_process(pid)
         with suppress(PermissionError):  # it called execve already, and joined the group before that
             os.setpgid(pid, group)
         child = self._connections[pid] = Connection(ours, node.name, self._selector)
@@ -255,6 +281,9 @@ class Zygote:
 
     def _send_signal(self, node: Node, targets: dict[str, ProcessInfo], name: Signal, *, is_whole_node: bool) -> None:
         number = SIGNALS[name]
+        if is_whole_node and name == "kill" and self._enclosure:
+            self._enclosure.power_off(node.name)  # first, so that no peer learns that its connections have ended
+        node.is_shutting_down |= is_whole_node and name == "terminate"
         if name != "terminate":  # a container terminates its commands itself
             for pid in [pid for info in targets.values() for pid in descendants(info.pid)]:
                 with suppress(ProcessLookupError):
@@ -278,11 +307,16 @@ class Zygote:
     def _reap(self) -> None:
         """Collect exited processes, and notify the supervisor and the other processes of their node."""
         for pid, status in iter(_wait, None):
+            if pid == self._switch_pid:
+                self._log("the switch of the network has died", status=status)
+                raise _Closed
+            self._kill_orphans()
             found = self._table.remove(pid)
             if found is None:
                 continue
             node, info = found
             self._connections.pop(pid).close()
+            self._power_off_if_halted(node)
             for _, pending in self._signals:
                 pending.note_exit(pid)
             code = os.waitstatus_to_exitcode(status)
@@ -295,6 +329,20 @@ class Zygote:
             neighbours = [self._connections[neighbour.pid] for neighbour in node.processes.values()]
             for connection in (self._supervisor, *neighbours):
                 connection.send(protocol.Exited(node.name, exited))
+
+    @property
+    def _switch_pid(self) -> int | None:
+        return self._enclosure.fabric.switch.pid if self._enclosure else None
+
+    def _kill_orphans(self) -> None:
+        """Their children become orphans in turn."""
+        for pid in children(os.getpid()):
+            if pid not in self._table and pid != self._switch_pid:
+                os.kill(pid, signal.SIGKILL)
+
+    def _power_off_if_halted(self, node: Node) -> None:
+        if self._enclosure and node.has_halted:
+            self._enclosure.power_off(node.name)
 
     def _answer_signals(self) -> None:
         """Send the evidence of signals that took effect."""
@@ -336,6 +384,8 @@ class Zygote:
             if node.group is not None:
                 os.killpg(node.group, signal.SIGKILL)
         while True:
+            for pid in children(os.getpid()):
+                os.kill(pid, signal.SIGKILL)
             try:
                 os.wait()
             except ChildProcessError:
@@ -360,20 +410,27 @@ def main(fd: int) -> NoReturn:
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})  # inherited: each process unblocks it when it is ready
     supervisor = socket.socket(fileno=fd)
     setup = _receive_setup(supervisor)
+    enclosure = None
     try:
+        if setup.observers is not None:
+            enclosure = Enclosure(setup, socket.socket(fileno=socket.recv_fds(supervisor, 1, 1)[1][0]))
         _preload(setup.preload)
+    except NamespacesRefusedError as refusal:
+        supervisor.sendall(protocol.encode_frame(protocol.Failed(0, "refused", refusal.step, advice=refusal.advice)))
+        os._exit(1)
     except ValueError as error:
         supervisor.sendall(protocol.encode_frame(protocol.Failed(0, "value", str(error))))
         os._exit(1)
-    supervisor.sendall(protocol.encode_frame(protocol.Ready()))
-    Zygote(supervisor, setup).run()
+    supervisor.sendall(protocol.encode_frame(protocol.Ready(enclosure.own_pids() if enclosure else {})))
+    Zygote(supervisor, setup, enclosure).run()
 
 
 def _receive_setup(supervisor: socket.socket) -> protocol.Setup:
-    frames = protocol.FrameDecoder(protocol.SETUP)
-    while data := supervisor.recv(65536):
-        for setup in frames.feed(data):
-            return setup
+    """Read exactly one frame, because a descriptor may follow."""
+    header = supervisor.recv(4, socket.MSG_WAITALL)
+    body = supervisor.recv(int.from_bytes(header, "big"), socket.MSG_WAITALL)
+    for setup in protocol.FrameDecoder(protocol.SETUP).feed(header + body):
+        return setup
     os._exit(0)  # the supervisor ended before it sent anything
 
 

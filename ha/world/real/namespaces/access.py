@@ -1,0 +1,102 @@
+"""How programs use the network of namespaces: the processes of nodes from inside, and the supervisor from outside.
+
+A socket stays in the network namespace in which it was created. So the supervisor keeps the network of the machine,
+and dials with sockets that the zygote creates inside. It fetches them in batches, so most dials need no request.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections import defaultdict
+from collections.abc import Mapping
+from contextlib import suppress
+
+import trio
+
+from ha.world import Address, Credentials
+from ha.world.real.network import LoopbackNetwork
+from ha.world.real.sockets import SocketStream
+from ha.world.real.zygote.client import ZygoteClient
+from ha.world.real.zygote.protocol import OpenSockets
+
+_BATCH = 32
+
+
+def inside(ip: str) -> str:
+    """The address in the namespaces that corresponds to a loopback address of the run."""
+    return "10." + ip.removeprefix("127.")
+
+
+def outside(ip: str) -> str:
+    """The reverse of `inside`."""
+    return "127." + ip.removeprefix("10.")
+
+
+class NodeNetwork(LoopbackNetwork):
+    """The network of a process of a node. It may listen on every port, and no other user can reach it."""
+
+    is_private = True
+
+
+class InsideSockets:
+    """The supervisor's supply of sockets. The zygote sends them to `channel`, a datagram socket."""
+
+    def __init__(self, zygote: ZygoteClient) -> None:
+        self._zygote = zygote
+        self._channel, self.zygote_end = socket.socketpair(type=socket.SOCK_DGRAM)
+        self._channel.setblocking(False)
+        self._spare: defaultdict[tuple[str, int], list[socket.socket]] = defaultdict(list)
+        self._fetching = trio.Lock()
+
+    async def take(self, node: str, kind: int = socket.SOCK_STREAM, *, batch: int = _BATCH) -> trio.socket.SocketType:
+        """Return a new socket of a node. A node that may lose its power needs a `batch` of 1. Raises OSError."""
+        spare = self._spare[node, kind]
+        while not spare:
+            async with self._fetching:
+                if not spare:
+                    try:
+                        await self._zygote.request_network(OpenSockets(0, node, kind, batch))
+                    finally:
+                        self._receive()
+        return trio.socket.from_stdlib_socket(spare.pop())
+
+    def _receive(self) -> None:
+        with suppress(BlockingIOError):
+            while True:
+                node, descriptors, _, _ = socket.recv_fds(self._channel, 1024, _BATCH)
+                if not descriptors:
+                    raise OSError("cannot receive a socket: too many open files")
+                for descriptor in descriptors:
+                    sock = socket.socket(fileno=descriptor)
+                    sock.set_inheritable(False)
+                    self._spare[node.decode(), sock.type].append(sock)
+
+    def close(self) -> None:
+        """A socket would keep its namespace alive."""
+        for sock in (self._channel, self.zygote_end, *(sock for spare in self._spare.values() for sock in spare)):
+            sock.close()
+
+
+class ClientNetwork(LoopbackNetwork):
+    """The network of a client in the supervisor: it dials from a node, and listens on the loopback of the machine."""
+
+    def __init__(self, address: str, sockets: InsideSockets, node: str, tls: Mapping[int, Credentials] | None) -> None:
+        super().__init__(address, tls=tls)
+        self._sockets, self._node = sockets, node
+
+    async def _connect(self, address: Address) -> SocketStream:
+        if address.ip.startswith("127."):
+            stream = await super()._connect(address)
+            assert isinstance(stream, SocketStream), "a client has no routes"
+            return stream
+        return SocketStream(await connect(await self._sockets.take(self._node), address))
+
+
+async def connect(sock: trio.socket.SocketType, address: Address) -> trio.socket.SocketType:
+    """Connect a socket, or close it and raise OSError."""
+    try:
+        await sock.connect(address)
+    except BaseException:
+        sock.close()
+        raise
+    return sock

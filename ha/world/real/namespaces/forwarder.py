@@ -1,0 +1,123 @@
+"""Publishes on loopback what listens inside: programs of the machine reach ``10.n.a.b:port`` at ``127.n.a.b:port``.
+
+The forwarder polls the listening sockets of all nodes, so it needs no help from the programs. A port is open outside
+as long as it is open inside, with a lag of one poll. Ports below 1024 move as on loopback (`actual_port`), and other
+users of the machine are rejected as on loopback (`ha.world.real.socket_owners`).
+
+It dials from the node of the observers, which no fault reaches. An address that all nodes share is local to each of
+them, so it dials such an address from a node that listens on it.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from typing import NoReturn
+
+import trio
+
+from ha.world import Address, Stream
+from ha.world.real.namespaces.access import InsideSockets, connect, outside
+from ha.world.real.network import LoopbackNetwork, actual_port
+from ha.world.real.socket_owners import is_trusted_sender
+from ha.world.real.sockets import SocketStream
+from ha.world.real.zygote.client import ZygoteClient
+from ha.world.real.zygote.protocol import OBSERVERS, ListPorts, Port
+
+_POLL_S = 0.1
+_RETRY_S = 1.0
+_CONNECT_S = 3.0
+_CLOSE_S = 30.0
+"""How long a client may keep a connection that the server has ended."""
+_DATAGRAM_IDLE_S = 10.0
+_DATAGRAM_BYTES_MAX = 65535
+
+
+class Forwarder:
+    def __init__(self, zygote: ZygoteClient, sockets: InsideSockets, log: Callable[..., None]) -> None:
+        self._zygote, self._sockets, self._log = zygote, sockets, log
+        self._published: dict[Port, trio.CancelScope] = {}
+
+    async def run(self) -> NoReturn:
+        """Forward until cancelled. Raises WorldLostError, or OSError if the kernel cannot list sockets."""
+        async with trio.open_nursery() as nursery:
+            while True:
+                ports = set((await self._zygote.request_network(ListPorts(0))).ports)
+                for port in self._published.keys() - ports:
+                    self._published.pop(port).cancel()
+                await trio.lowlevel.checkpoint()  # a new port may have the address of one that is closing
+                for port in ports - self._published.keys():
+                    self._published[port] = trio.CancelScope()
+                    nursery.start_soon(self._publish, port, self._published[port], nursery)
+                await trio.sleep(_POLL_S)
+
+    async def _publish(self, port: Port, scope: trio.CancelScope, connections: trio.Nursery) -> None:
+        """Keep a port open outside. Its `connections` outlive it."""
+        reported = None
+        with scope:
+            while True:
+                try:
+                    await (self._serve_datagrams(port) if port.is_udp else self._accept(port, connections))
+                except OSError as error:
+                    if error.errno != reported:
+                        self._log("cannot publish a port", address=port.address, error=str(error))
+                    reported = error.errno
+                await trio.sleep(_RETRY_S)
+
+    async def _open_socket(self, port: Port) -> trio.socket.SocketType:
+        """Return a socket that is connected to a port inside. Raises OSError."""
+        if port.is_udp:
+            sock = await self._sockets.take(port.dial_from, socket.SOCK_DGRAM, batch=1)
+        elif port.dial_from == OBSERVERS:
+            sock = await self._sockets.take(OBSERVERS)
+        else:
+            sock = await self._sockets.take(port.dial_from, batch=1)
+        return await connect(sock, port.address)
+
+    async def _accept(self, port: Port, connections: trio.Nursery) -> NoReturn:
+        net = LoopbackNetwork(outside(port.address.ip))
+        async with await net.listen(port.address.port) as listener:
+            while True:
+                connections.start_soon(self._relay, net, await listener.accept(), port)
+
+    async def _relay(self, net: LoopbackNetwork, client: Stream, port: Port) -> None:
+        async def copy(source: Stream, sink: Stream) -> None:
+            with suppress(trio.BrokenResourceError):
+                if await net.copy(source, sink, lambda _size: None) == "end":
+                    await sink.send_eof()
+                    return
+            nursery.cancel_scope.cancel()
+
+        async with client:
+            try:
+                with trio.fail_after(_CONNECT_S):
+                    server = SocketStream(await self._open_socket(port))
+            except (OSError, trio.TooSlowError):
+                return  # the client sees the connection close
+            async with server, trio.open_nursery() as nursery:
+                nursery.start_soon(copy, client, server)
+                await copy(server, client)
+                nursery.cancel_scope.deadline = trio.current_time() + _CLOSE_S
+
+    async def _serve_datagrams(self, port: Port) -> NoReturn:
+        sessions: dict[Address, trio.socket.SocketType] = {}
+
+        async def respond(sender: Address) -> None:
+            with sessions[sender] as server, suppress(OSError, trio.TooSlowError):  # the sender's next try reopens it
+                while True:
+                    with trio.fail_after(_DATAGRAM_IDLE_S):
+                        await sock.sendto(await server.recv(_DATAGRAM_BYTES_MAX), sender)
+            del sessions[sender]
+
+        with trio.socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+            await sock.bind((outside(port.address.ip), actual_port(port.address.port)))
+            async with trio.open_nursery() as nursery:
+                while True:
+                    with suppress(OSError):  # the datagram is lost, which its sender must expect
+                        request, source = await sock.recvfrom(_DATAGRAM_BYTES_MAX)
+                        if is_trusted_sender(sender := Address(*source)):
+                            if sender not in sessions:
+                                sessions[sender] = await self._open_socket(port)
+                                nursery.start_soon(respond, sender)
+                            await sessions[sender].send(request)
