@@ -32,7 +32,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
 from math import inf
 
 from ha.check.availability import FLOOR_S, unavailability
@@ -129,13 +128,14 @@ def _recover(injection: _Injection) -> Recovery:
     fault = injection.fault
     found = Recovery(fault=fault.index, target=fault.target, phases_s=dict.fromkeys(PHASES))
     for phase in _PHASES_OF.get(fault.fault, _WRITES_ONLY):
+        component, find_end = _PHASES[phase]
         try:
-            end_s = _PHASE_ENDS[phase](injection)
+            end_s = find_end(injection, component)
         except _NotReachedError:
             end_s = inf
         if end_s is None:
             continue
-        watched_s, obstacle = _watched_until(injection, phase, end_s)
+        watched_s, obstacle = _watched_until(injection, phase, component, end_s)
         if obstacle is not None:
             found.not_observed[phase] = obstacle
         elif end_s == inf:
@@ -147,11 +147,10 @@ def _recover(injection: _Injection) -> Recovery:
     return found
 
 
-def _watched_until(injection: _Injection, phase: str, end_s: float) -> tuple[float, str | None]:
+def _watched_until(injection: _Injection, phase: str, component: str, end_s: float) -> tuple[float, str | None]:
     """Return until when a phase certainly had not ended, and why its end at `end_s` cannot be trusted."""
     if phase == "first_write":
         return _writes_failed_until_s(injection, end_s), None
-    component = _COMPONENTS[phase]
     hit = set(injection.hits(component))
     obstacles = [
         (one.at_s, "interrupted by the next fault")
@@ -216,12 +215,9 @@ def _writes_failed_until_s(injection: _Injection, success_s: float) -> float:
 # ---- phases: each returns when it ended, or None if it does not apply
 
 
-def _load_balancer_detection(injection: _Injection) -> float | None:
-    up: dict[str, bool] = {}
-    for event in injection.before():
-        if isinstance(event, BackendChange):
-            up[event.backend] = event.up
-    hit = {backend for node in injection.hits("kube-apiserver") for backend in _backends(injection, node)}
+def _load_balancer_detection(injection: _Injection, component: str) -> float | None:
+    up = {event.backend: event.up for event in injection.before() if isinstance(event, BackendChange)}
+    hit = {backend for node in injection.hits(component) for backend in _backends(injection, node)}
     ejected = ((e.at_s, e.backend) for e in injection.after() if isinstance(e, BackendChange) and not e.up)
     return _last_of({backend for backend in hit if up.get(backend)}, ejected)
 
@@ -233,13 +229,10 @@ def _backends(injection: _Injection, node: str) -> set[str]:
     return {name for name in names if name == node or name.rpartition(":")[0] in addresses}
 
 
-def _node_not_ready(injection: _Injection) -> float | None:
-    ready: dict[str, bool] = {}
-    for event in injection.before():
-        if isinstance(event, NodeCondition):
-            ready[event.node] = event.ready == "True"
+def _node_not_ready(injection: _Injection, component: str) -> float | None:
+    ready = {event.node: event.ready == "True" for event in injection.before() if isinstance(event, NodeCondition)}
     lost = ((e.at_s, e.node) for e in injection.after() if isinstance(e, NodeCondition) and e.ready != "True")
-    return _last_of({node for node in injection.hits("kubelet") if ready.get(node)}, lost)
+    return _last_of({node for node in injection.hits(component) if ready.get(node)}, lost)
 
 
 def _last_of(names: set[str], seen: Iterator[tuple[float, str]]) -> float | None:
@@ -253,14 +246,12 @@ def _last_of(names: set[str], seen: Iterator[tuple[float, str]]) -> float | None
     raise _NotReachedError
 
 
-def _raft_election(injection: _Injection) -> float | None:
-    members: dict[str, MemberSample] = {}
-    for event in injection.before():
-        if isinstance(event, MemberSample):
-            members[event.member] = event  # that of an unreachable member names neither term nor leader
+def _raft_election(injection: _Injection, component: str) -> float | None:
+    # The sample of an unreachable member names neither term nor leader.
+    members = {event.member: event for event in injection.before() if isinstance(event, MemberSample)}
     term = max((sample.term or 0 for sample in members.values()), default=0)
     leader = next((sample.leader for sample in members.values() if sample.term == term and sample.leader), None)
-    if leader is None or leader not in members or members[leader].node not in injection.hits("etcd"):
+    if leader is None or leader not in members or members[leader].node not in injection.hits(component):
         return None
     for event in injection.after():
         if isinstance(event, MemberSample) and event.reachable and event.leader and (event.term or 0) > term:
@@ -305,11 +296,8 @@ def _first_write(injection: _Injection) -> float | None:
     return min(successes_s)
 
 
-def _takeover(component: str, injection: _Injection) -> float | None:
-    holder = ""
-    for event in injection.before():
-        if isinstance(event, LeaseChange) and event.name == component:
-            holder = event.holder
+def _takeover(injection: _Injection, component: str) -> float | None:
+    holder = {e.name: e.holder for e in injection.before() if isinstance(e, LeaseChange)}.get(component)
     if not holder or holder.partition("_")[0] not in injection.hits(component):
         return None
     for event in injection.after():
@@ -318,11 +306,11 @@ def _takeover(component: str, injection: _Injection) -> float | None:
     raise _NotReachedError
 
 
-def _pods_running_elsewhere(injection: _Injection) -> float | None:
+def _pods_running_elsewhere(injection: _Injection, component: str) -> float | None:
     pods: dict[str, PodChange] = {}
     for event in injection.before():
         _update(pods, event)
-    hit = set(injection.hits("kubelet"))
+    hit = set(injection.hits(component))
     lost = Counter(pod.owner for pod in pods.values() if pod.node in hit)
     if not lost:
         return None
@@ -347,22 +335,14 @@ def _elsewhere(pods: dict[str, PodChange], nodes: set[str]) -> Counter[str]:
     return Counter(pod.owner for pod in pods.values() if pod.node not in nodes)
 
 
-_COMPONENTS = {
-    "load_balancer_detection": "kube-apiserver",
-    "raft_election": "etcd",
-    "controller_manager_takeover": "kube-controller-manager",
-    "scheduler_takeover": "kube-scheduler",
-    "node_not_ready": "kubelet",
-    "pods_running_elsewhere": "kubelet",
+_PHASES: dict[str, tuple[str, Callable[[_Injection, str], float | None]]] = {
+    "load_balancer_detection": ("kube-apiserver", _load_balancer_detection),
+    "raft_election": ("etcd", _raft_election),
+    "first_write": ("", lambda injection, _: _first_write(injection)),
+    "controller_manager_takeover": ("kube-controller-manager", _takeover),
+    "scheduler_takeover": ("kube-scheduler", _takeover),
+    "node_not_ready": ("kubelet", _node_not_ready),
+    "pods_running_elsewhere": ("kubelet", _pods_running_elsewhere),
 }
-"""By phase: the component whose loss it repairs."""
-_PHASE_ENDS: dict[str, Callable[[_Injection], float | None]] = {
-    "load_balancer_detection": _load_balancer_detection,
-    "raft_election": _raft_election,
-    "first_write": _first_write,
-    "controller_manager_takeover": partial(_takeover, "kube-controller-manager"),
-    "scheduler_takeover": partial(_takeover, "kube-scheduler"),
-    "node_not_ready": _node_not_ready,
-    "pods_running_elsewhere": _pods_running_elsewhere,
-}
-assert tuple(_PHASE_ENDS) == PHASES, "every phase is measured"
+"""By phase: the component whose loss it repairs, and the function that finds its end."""
+assert tuple(_PHASES) == PHASES, "every phase is measured"
