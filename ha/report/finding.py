@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from math import inf
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from ha.check.availability import FLOOR_S, PAUSE_S
 from ha.check.causes import causes, in_force
@@ -47,8 +47,11 @@ class _Incident(NamedTuple):
         return f"{text.GROUPS[self.group]} stopped for {at_least}{text.seconds(self.window.length_s)}"
 
 
-def finding(run: Run) -> str:
-    """One sentence without a full stop."""
+_Incidents: TypeAlias = Sequence[tuple[_Incident, list[FaultRecord]]]
+
+
+def finding(run: Run, incidents: _Incidents | None = None) -> str:
+    """Return one sentence without a full stop. `incidents`: those of the run, if they are known."""
     result = run.result
     expected = result.expected_conviction
     if result.verdict == "inconclusive":
@@ -59,7 +62,7 @@ def finding(run: Run) -> str:
         return f"Expected bug not found in {result.engine}"
     if result.verdict == "fail":
         return text.capitalized(_failure(run))
-    return text.capitalized(_cost(run))
+    return text.capitalized(_cost(run, _incidents(run) if incidents is None else incidents))
 
 
 def partial_outage(run: Run) -> list[str]:
@@ -79,8 +82,8 @@ def partial_outage(run: Run) -> list[str]:
     failed_reads = [one for one in sent.get("read", []) if one.outcome != "ok"]
     if failed_reads and "read" not in served:
         slowest_s = max((one.completed_s or inf) - one.invoked_s for one in failed_reads)
-        how = "or timed out" if slowest_s == inf else f"within {text.seconds(slowest_s)}"
-        clauses.insert(0, f"consistent reads failed {how}")
+        delay = "or timed out" if slowest_s == inf else f"within {text.seconds(slowest_s)}"
+        clauses.insert(0, f"consistent reads failed {delay}")
     return clauses
 
 
@@ -93,11 +96,12 @@ def _stayed_available(result: Result, group: str, requests: Sequence[Operation],
     return prompt >= _SERVED_SHARE * len(requests)
 
 
-def unexplained_outages(run: Run) -> list[str]:
-    """Return a clause for the worst outage that no fault explains, unless the finding already states it."""
-    worst = next((one for one, faults in _incidents(run) if not faults), None)
+def findings(run: Run) -> tuple[str, list[str]]:
+    """Return the finding, and a clause for the worst outage that no fault explains unless the finding states it."""
+    incidents = _incidents(run)
+    headline, worst = finding(run, incidents), next((one for one, faults in incidents if not faults), None)
     clause = "" if worst is None or not run.result.faults else _unexplained(run, worst)
-    return [clause] if clause and text.capitalized(clause) != finding(run) else []
+    return headline, [clause] if clause and text.capitalized(clause) != headline else []
 
 
 def lost_nodes(run: Run) -> list[str]:
@@ -156,9 +160,8 @@ def _violation(result: Result, checker: Checker) -> str:
     return f"{claim.measured} (expected: {claim.expectation})"
 
 
-def _cost(run: Run) -> str:
+def _cost(run: Run, incidents: _Incidents) -> str:
     """What the faults cost the clients of a run that passed. What a fault explains comes first."""
-    incidents = _incidents(run)
     for incident, faults in incidents:
         if faults:
             return f"{incident}: {describe(run, faults, incident.window)}"
@@ -178,7 +181,7 @@ def _cost(run: Run) -> str:
     return f"No outage{limit} while {describe(run, faults)}"
 
 
-def _incidents(run: Run) -> list[tuple[_Incident, list[FaultRecord]]]:
+def _incidents(run: Run) -> _Incidents:
     """Return the worst outages and degradations, each with its causes. Of equal ones, writes come first."""
     found = [
         _Incident(group, window, outages.open_ended and window is outages.windows[-1])

@@ -19,7 +19,7 @@ from rich.text import Text
 from ha.check.causes import in_force, is_crash
 from ha.history.result import Degradation, Recovery, Result, Run, Unavailability
 from ha.report import text
-from ha.report.finding import finding, lost_nodes, partial_outage, unexplained_outages
+from ha.report.finding import finding, findings, lost_nodes, partial_outage
 from ha.spec import PHASES
 
 LINES = 20
@@ -36,10 +36,10 @@ _VIOLATIONS_SHOWN = 3
 
 def summary(run: Run) -> Text:
     """What `ha run` prints: faults, outages, recovery, failed checks, report, and the verdict as the last line."""
-    result = run.result
+    result, (headline, unexplained) = run.result, findings(run)
     head = [*_row("fault", _wrapped(_faults(result))), *_row("clients", _wrapped(_clients(result)))]
     head += _row("in outage", [Text(clause) for clause in partial_outage(run)])
-    head += _row("also", _wrapped([Text(clause) for clause in (*unexplained_outages(run), *lost_nodes(run))]))
+    head += _row("also", _wrapped([Text(clause) for clause in (*unexplained, *lost_nodes(run))]))
     tail = [
         *_row("checks", _check_lines(result)),
         *_row("report", [Text(f"{_short_path(result.run_dir)}/report.html")]),
@@ -49,13 +49,13 @@ def summary(run: Run) -> Text:
     room = LINES - len(head) - len(tail) - 4  # the title, two blank lines and the verdict
     recovery = list(_row("recovery", _recovery_lines(result)[: max(room, 0)]))
     title = Text(f"{result.experiment} on {result.topology}", style="bold")
-    return Text("\n").join([title, *head, *recovery, *tail, Text(), verdict(run)])
+    return Text("\n").join([title, *head, *recovery, *tail, Text(), verdict(run, headline)])
 
 
-def verdict(run: Run) -> Text:
-    """The verdict and its reason, in one line."""
+def verdict(run: Run, headline: str | None = None) -> Text:
+    """The verdict and its reason, in one line. `headline`: the finding, if it is known."""
     sign, word = text.VERDICTS[run.result.verdict]
-    return Text(f"{sign} {word}: {finding(run)}", style=_VERDICT_STYLES[run.result.verdict])
+    return Text(f"{sign} {word}: {headline or finding(run)}", style=_VERDICT_STYLES[run.result.verdict])
 
 
 def _row(label: str, lines: Sequence[Text]) -> Iterator[Text]:
