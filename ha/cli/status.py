@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import TypeAlias
 
 import msgspec
 import trio
@@ -19,7 +20,6 @@ from ha.cli.console import result_console, show
 from ha.cli.interrupts import is_interrupt
 from ha.cli.json_output import show_json
 from ha.cli.local_clusters import Condition, DamagedError, LocalCluster, existing_cluster, local_clusters
-from ha.cli.quorum import Members, quorum_loss
 from ha.cluster.cluster_state import ClusterState
 from ha.cluster.ports import KUBE_PROXY
 from ha.cluster.view import MemberStatus, leader_of, member_status
@@ -29,12 +29,16 @@ from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE
+from ha.report.quorum import quorum_loss
 from ha.world import Address, Network
 from ha.world.real.network import LoopbackNetwork
 
 _NO_LIVE_VIEW = "no live view: an older ha started this cluster; 'ha down' and 'ha up' add it"
 _TIMEOUT_S = 1.0
 _WATCH_PERIOD_S = 1.0
+
+Members: TypeAlias = Mapping[str, MemberStatus | None]
+"""The status of each member, by node. None: it did not respond."""
 
 
 class NodeReport(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,6 +78,11 @@ class ClusterReport(msgspec.Struct, frozen=True, kw_only=True):
     nodes: list[NodeReport]
     quorum_loss: str | None = None
     """Why the etcd members are too few to elect a leader. None: they are enough."""
+
+
+def lost_quorum(members: Members) -> str | None:
+    is_learner = {node: status.is_learner for node, status in members.items() if status is not None}
+    return quorum_loss(members, set(is_learner), {node for node in is_learner if is_learner[node]})
 
 
 async def query_members(state: ClusterState) -> Members:
@@ -122,7 +131,7 @@ async def query(state: ClusterState) -> ClusterReport:
         insecure=state.shape.insecure,
         healthy=healthy,
         nodes=nodes,
-        quorum_loss=quorum_loss(responses.members),
+        quorum_loss=lost_quorum(responses.members),
     )
 
 

@@ -23,7 +23,7 @@ from ha.cli.console import result_console, show
 from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import running_cluster
-from ha.cli.quorum import Members, quorum_loss
+from ha.cli.status import Members, lost_quorum
 from ha.cluster.cluster_state import ClusterState
 from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
@@ -103,7 +103,7 @@ class _Observed:
     def _is_complete(self, latest: Snapshot) -> bool:
         """Whether waiting would add nothing. Without a quorum the clients of the live view never start."""
         is_observed = any(node.etcd for node in latest.nodes)
-        return latest.health.state != "waiting" or (is_observed and quorum_loss(self._members) is not None)
+        return latest.health.state != "waiting" or (is_observed and lost_quorum(self._members) is not None)
 
     async def refresh(self) -> None:
         """Show the cluster until the user presses q."""
@@ -182,7 +182,7 @@ def with_members(latest: Snapshot, members: Members) -> Snapshot:
     ]
     health = latest.health
     if members and all(node.etcd != "leader" for node in nodes):
-        loss = quorum_loss(members)
+        loss = lost_quorum(members)
         if loss is not None and health.state != "down":
             health = Health("down", "No quorum", reason=f". {loss}")
         elif health.reason:

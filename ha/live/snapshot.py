@@ -13,7 +13,8 @@ from ha.live.story import Entry, victim_name
 from ha.report.fault_text import victim_state
 from ha.report.observed import LOAD_BALANCER
 from ha.report.progress import PHASES
-from ha.report.text import GROUPS, capitalized, degraded_requests, enumeration, plural
+from ha.report.quorum import quorum_loss
+from ha.report.text import GROUPS, capitalized, degraded_requests, enumeration
 
 _ENTRIES = 20
 _HARMLESS_TO_VOTES = ("delay", "bandwidth", "slow-disk", "clock-offset", "clock-rate")
@@ -131,23 +132,20 @@ def _reason(seen: Observations) -> str:
     members = seen.members
     if not members:
         return ""
-    running = sum(member.reachable for member in members.values())
-    needed = len(members) // 2 + 1
-    if running < needed:
-        verb = "respond" if running > 1 else "responds"
-        return f". etcd needs {needed} of its {plural(len(members), 'member')}; {running or 'none'} {verb}"
+    responding = {node for node, member in members.items() if member.reachable}
+    # A leader with a responding majority has admitted the wiped members again, or does not need them.
+    if loss := quorum_loss(members, responding, seen.wiped if seen.leader is None else set()):
+        return f". {loss}"
     if seen.leader is not None:
         return ""
-    with_data = {node for node, member in members.items() if member.reachable} - seen.wiped
-    if len(with_data) < needed:
-        return f". etcd has no quorum: {len(seen.wiped & members.keys())} of its {len(members)} members lost their data"
     hindered = {
         victim.removesuffix("/etcd")
         for fault in seen.faults_in_force
         if fault.fault not in _HARMLESS_TO_VOTES
         for victim in fault.processes or fault.nodes
     }
-    return ". etcd is electing a new leader" if len(with_data - hindered) >= needed else ". etcd has no leader"
+    is_blocked = quorum_loss(members, responding - hindered, seen.wiped)
+    return ". etcd has no leader" if is_blocked else ". etcd is electing a new leader"
 
 
 def _broken(seen: Observations) -> list[str]:

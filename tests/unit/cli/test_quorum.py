@@ -1,6 +1,6 @@
 import pytest
 
-from ha.cli.quorum import quorum_loss
+from ha.cli.status import lost_quorum
 from ha.cluster.view import MemberStatus
 
 VOTER = MemberStatus(member_id="1", leader_id="0", term=1, revision=1)
@@ -24,6 +24,6 @@ def test_only_members_that_respond_and_have_their_data_count(
     members: list[MemberStatus | None], *, is_lost: bool
 ) -> None:
     named = {f"etcd-{i}": member for i, member in enumerate(members)}
-    loss = quorum_loss(named)
+    loss = lost_quorum(named)
     assert (loss is not None) == is_lost
     assert loss is None or [node for node in named if node in loss] == [n for n, m in named.items() if m != VOTER]

@@ -38,7 +38,7 @@ def test_degradation_is_the_headline(seen: Observations) -> None:
         ("kill", 1, "electing"),
         ("partition", 1, "electing"),
         ("kill", 2, "needs 2 of its 3 members"),
-        ("wipe-disk", 2, "2 of its 3 members lost their data"),
+        ("wipe-disk", 2, "control-plane-1 and control-plane-2 lost their data"),
         ("partition", 3, "has no leader"),
         ("disk-error", 2, "has no leader"),
     ],
