@@ -193,5 +193,5 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
         process="kubelet",
         program=KUBELET,
         config=msgspec.json.encode(config),
-        components=[*(one.process for one in (*launches, *daemons.values())), "kubelet"],
+        components=[*(one.process for one in launches), *(one.process for one in daemons.values()), "kubelet"],
     )
