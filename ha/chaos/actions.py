@@ -11,7 +11,20 @@ import trio
 
 from ha.chaos.targets import Victim
 from ha.system import Supervisor
-from ha.world import Bandwidth, Cut, Delay, Disturbance, Evidence, Link, NotAttestedError, Refuse, SlowDisk
+from ha.world import (
+    CLIENTS,
+    Bandwidth,
+    Cut,
+    Delay,
+    Disturbance,
+    Evidence,
+    Link,
+    NotAttestedError,
+    PacketLoss,
+    Refuse,
+    SlowDisk,
+    Throttle,
+)
 
 _STOP_GRACE_S = 1.0
 """How long a stopped process may take to exit. A real etcd leader would spend seconds on looking for a successor."""
@@ -211,17 +224,17 @@ class DisturbanceAction:
 
         Three kinds of disturbances can:
 
-        * any disturbance within the core,
-        * a slow disk or link anywhere, because the core waits for it,
+        * any disturbance within the core, or between it and the clients,
+        * a slow disk, link or processor anywhere, because the core waits for it,
         * a cut that lets a member outside the core reach only a part of the core's members. It may lead that part. Then
           these members do not vote for another leader.
         """
         match self.disturbance:
-            case Delay() | Bandwidth() | SlowDisk():
+            case Delay() | Bandwidth() | PacketLoss() | SlowDisk() | Throttle():
                 return True
             case Cut() | Refuse():
                 links = set(self.disturbance.links)
-                return any(source in core and destination in core for source, destination in links) or any(
+                return any({*link} <= {*core, CLIENTS} for link in links) or any(
                     self._is_uneven(links, outsider, [member for member in members if member in core])
                     for outsider in members
                     if outsider not in core

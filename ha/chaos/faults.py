@@ -29,11 +29,14 @@ from ha.world import (
     DiskFull,
     Disturbance,
     Link,
+    PacketLoss,
     Random,
     Refuse,
     SlowDisk,
+    Throttle,
     TornWrite,
 )
+from ha.world.disturbances import LinkDisturbance
 
 T = TypeVar("T")
 
@@ -55,7 +58,14 @@ class Occurrence:
     @property
     def links(self) -> tuple[Link, ...]:
         """The links between the victims and the other nodes, in both directions."""
-        return between(self.nodes, self.others) + between(self.others, self.nodes)
+        return tuple(dict.fromkeys(between(self.nodes, self.others) + between(self.others, self.nodes)))
+
+    @property
+    def directed_links(self) -> tuple[Link, ...]:
+        """Those of the links that have the direction of the fault."""
+        inbound = between(self.others, self.nodes) if self.fault.direction != "outbound" else ()
+        outbound = between(self.nodes, self.others) if self.fault.direction != "inbound" else ()
+        return tuple(dict.fromkeys(inbound + outbound))
 
 
 def between(sources: Iterable[str], destinations: Iterable[str]) -> tuple[Link, ...]:
@@ -67,13 +77,6 @@ def between(sources: Iterable[str], destinations: Iterable[str]) -> tuple[Link, 
 def _kill(occurrence: Occurrence) -> Sequence[Action]:
     jitter_s = occurrence.fault.jitter_s
     return [KillAction(one, occurrence.random.uniform(0, jitter_s) if jitter_s else 0.0) for one in occurrence.victims]
-
-
-def _partition(occurrence: Occurrence) -> Disturbance:
-    direction = occurrence.fault.direction
-    inbound = between(occurrence.others, occurrence.nodes) if direction != "outbound" else ()
-    outbound = between(occurrence.nodes, occurrence.others) if direction != "inbound" else ()
-    return Cut(inbound + outbound)
 
 
 def _ring_partition(occurrence: Occurrence) -> Disturbance:
@@ -105,14 +108,14 @@ def _on_links(disturb: Callable[[Occurrence], Disturbance]) -> Callable[[Occurre
 
     def actions(occurrence: Occurrence) -> Sequence[Action]:
         disturbance = disturb(occurrence)
-        assert isinstance(disturbance, Cut | Delay | Bandwidth | Refuse)
+        assert isinstance(disturbance, LinkDisturbance)
         return [DisturbanceAction("links", disturbance)] if disturbance.links else []
 
     return actions
 
 
 def _on_victims(disturb: Callable[[Fault, Victim], Disturbance]) -> Callable[[Occurrence], Sequence[Action]]:
-    """Disturb the disk or the clock of each victim."""
+    """Disturb the disk, the clock or the processor of each victim."""
     return lambda occurrence: [
         DisturbanceAction(str(victim), disturb(occurrence.fault, victim)) for victim in occurrence.victims
     ]
@@ -130,12 +133,14 @@ ACTIONS: Mapping[FaultName, Callable[[Occurrence], Sequence[Action]]] = {
     "restart": lambda one: [RestartAction(victim) for victim in one.victims],
     "wipe-disk": lambda one: [WipeDiskAction(victim) for victim in one.victims],
     "reset": lambda one: [ResetAction(one.links)] if one.links else [],
-    "partition": _on_links(_partition),
+    "partition": _on_links(lambda one: Cut(one.directed_links)),
     "ring-partition": _on_links(_ring_partition),
     "bridge-partition": _on_links(_bridge_partition),
     "delay": _on_links(lambda one: Delay(one.links, _required(one.fault.latency_s), one.fault.jitter_s or 0.0)),
     "bandwidth": _on_links(lambda one: Bandwidth(one.links, _required(one.fault.bytes_per_s))),
+    "packet-loss": _on_links(lambda one: PacketLoss(one.directed_links, _required(one.fault.share))),
     "refuse": _on_links(lambda one: Refuse(between(one.others, one.nodes))),
+    "throttle": _on_victims(lambda fault, victim: Throttle(victim.node, _required(fault.share), victim.process)),
     "disk-full": _on_victims(lambda _, victim: DiskFull(victim.node, victim.process)),
     "disk-error": _on_victims(lambda _, victim: DiskError(victim.node, victim.process)),
     "slow-disk": _on_victims(lambda fault, victim: SlowDisk(victim.node, _required(fault.latency_s), victim.process)),

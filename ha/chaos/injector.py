@@ -27,7 +27,7 @@ from ha.spec import Fault, LogLine, MomentName, Target
 from ha.spec.durations import format_duration
 from ha.spec.faults import INSTANT, MOMENTS, is_crash
 from ha.system import NoLeaderSeenError, Selection, Supervisor
-from ha.world import Evidence, Link, NotAttestedError, Random
+from ha.world import CLIENTS, Evidence, Link, NotAttestedError, Random
 
 _LIMIT_S = 30.0
 """Limit of one injection or one undo. Both are shielded from cancellation."""
@@ -184,6 +184,10 @@ class Injector:
         hit = {victim.node for victim in victims}
         if fault.source is None:
             return [node for node in self._supervisor.nodes if node not in hit]
+        if fault.source.select == CLIENTS:
+            return [CLIENTS]
+        if fault.is_within_target:
+            return sorted(hit)
         found = await resolve(fault.source, self._supervisor, self._view, random, exclude=hit)
         return [victim.node for victim in found]
 
@@ -299,6 +303,8 @@ def _cut_short(planned_s: float, *, left_s: float) -> str:
 def describe(fault: Fault) -> str:
     """Return target and fields of a fault in words: ``etcd on one control-plane``, ``etcd-leader, 30ms``."""
     details = [] if fault.source is None else [f"from {_describe_target(fault.source)}"]
+    if fault.is_within_target:
+        details = ["among them"]
     if fault.direction not in (None, "both"):
         details.append(f"{fault.direction} only")
     if fault.latency_s is not None:
@@ -311,6 +317,8 @@ def describe(fault: Fault) -> str:
         details.append(format_duration(fault.offset_s))
     if fault.rate is not None:
         details.append(f"rate {fault.rate:g}")
+    if fault.share is not None:
+        details.append(f"{100 * fault.share:g} %")
     return ", ".join([_describe_target(fault.target), *details])
 
 

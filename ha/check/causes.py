@@ -21,6 +21,7 @@ from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.history import FaultEvent, Operation
 from ha.history.result import DegradedWindow, FaultRecord, NodeRecord, Run, Window
 from ha.spec.faults import INSTANT, OF_PROCESSES
+from ha.spec.vocabulary import CLIENTS
 
 _CALM_S = 0.25
 """Clients have recovered if a request succeeds promptly this long after the last one that did not."""
@@ -74,7 +75,7 @@ def _path(group: str, requests: Sequence[Operation]) -> Sequence[str]:
 def _touches(fault: FaultRecord, components: Collection[str], nodes: Sequence[NodeRecord]) -> bool:
     hosts = {node.name for node in nodes if any(component in components for component in node.components)}
     if fault.links:
-        return any(source in hosts and destination in hosts for source, destination in fault.links)
+        return any({*link} <= {*hosts, CLIENTS} for link in fault.links)
     if fault.processes:
         return any(process.rpartition("/")[2] in components for process in fault.processes)
     return not hosts.isdisjoint(fault.nodes)

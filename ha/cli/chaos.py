@@ -22,7 +22,7 @@ from ha.spec.problems import Problem, SpecError
 from ha.world import Address
 
 _PERIODS = ("for", "latency", "jitter", "offset")
-_FIGURES = ("bytes_per_s", "rate")
+_FIGURES = ("bytes_per_s", "rate", "share")
 _EVENTS: msgspec.json.Decoder[FaultEvent | ProcessRestart] = msgspec.json.Decoder(FaultEvent | ProcessRestart)
 
 

@@ -48,6 +48,7 @@ _FAULT_FIELDS = {
     "offset": "how far the wall clock jumps",
     "bytes_per_s": "the limit of each link",
     "rate": "how many seconds the wall clock advances in one second",
+    "share": "of the packets that are lost, or of one processor; 0.1 is a tenth",
 }
 
 

@@ -35,6 +35,8 @@ VOCABULARY: list[tuple[int, FaultName]] = [
     (1, "bridge-partition"),
     (1, "refuse"),
     (1, "bandwidth"),
+    (2, "packet-loss"),
+    (1, "throttle"),
     (3, "slow-disk"),
     (1, "disk-full"),
     (1, "disk-error"),
@@ -48,6 +50,8 @@ VOCABULARY: list[tuple[int, FaultName]] = [
 
 _KEEP_PROBABILITY = 0.16
 """A tree keeps a kind of fault with this probability times the weight of the kind."""
+_AMONG_MEMBERS = 0.25
+"""The probability that a delay or a loss hits all links among the members."""
 _SOON_S = 0.0001
 """The seconds from the start of a step to its earliest fault. A sync or a message takes longer."""
 _OFFSET = [(4, 0.0), (2, 1.0), (1, 0.5), (1, 0.2), (1, 0.1), (1, 0.05), (1, 0.02), (1, 0.01)]
@@ -154,6 +158,8 @@ class Schedules:
         for _ in range(random.randint(1, 3)):
             kind = pick(random, self._kinds)
             target, fields = draw_target(random, shape, kind), draw_parameters(random, shape, kind)
+            if kind in ("delay", "packet-loss") and random.random() < _AMONG_MEMBERS:
+                target = fields["source"] = _MEMBERS
             drawn.append(self._fault(kind, target, pick(random, _OFFSET), pick(random, _LENGTH), **fields))
         return drawn
 

@@ -18,7 +18,7 @@ from ha.spec import (
 from ha.world import Random
 
 _DISK_FAULTS = {"slow-disk", "disk-full", "disk-error", "bit-flip", "wipe-disk", "torn-write"}
-_LINK_FAULTS = {"partition", "reset", "delay", "refuse", "bandwidth"}
+_LINK_FAULTS = {"partition", "reset", "delay", "refuse", "bandwidth", "packet-loss"}
 _GROUP_PARTITIONS = {"ring-partition", "bridge-partition"}
 
 
@@ -34,7 +34,7 @@ def draw_target(random: Random, shape: Topology, kind: FaultName) -> Target:
     target = pick(random, table)
     if kind in _DISK_FAULTS:
         return msgspec.structs.replace(target, component=pick(random, [(1, None), (1, "etcd")]))
-    if kind in faults.OF_PROCESSES:
+    if kind in (*faults.OF_PROCESSES, "throttle"):
         return msgspec.structs.replace(target, component=pick(random, _components(shape)))
     return target
 
@@ -99,6 +99,8 @@ def draw_parameters(random: Random, shape: Topology, kind: FaultName) -> dict[st
         "delay": {"latency_s": latency, "jitter_s": [(4, None), *latency]},
         "slow-disk": {"latency_s": latency},
         "bandwidth": {"bytes_per_s": _BANDWIDTH},
+        "packet-loss": {"share": _LOSS, "direction": _DIRECTION},
+        "throttle": {"share": _CPU},
         "clock-offset": {"offset_s": _CLOCK_OFFSET},
         "clock-rate": {"rate": _CLOCK_RATE},
     }
@@ -109,6 +111,8 @@ _DIRECTION = [(3, None), (1, "inbound"), (1, "outbound")]
 _LATENCY = [(1, 0.1), (1, 0.5), (1, 1.0), (1, 2.0)]
 """In election timeouts."""
 _BANDWIDTH = [(1, 100_000.0), (1, 20_000.0), (1, 5_000.0)]
+_LOSS = [(1, 0.02), (2, 0.2), (1, 0.5)]
+_CPU = [(2, 0.01), (1, 0.03)]
 _CLOCK_OFFSET = [(1, 1.0), (1, -1.0), (1, 30.0), (1, -30.0), (1, 3600.0)]
 _CLOCK_RATE = [(1, 2.0), (1, 0.5), (1, 1.1), (1, 10.0)]
 

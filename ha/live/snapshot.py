@@ -17,7 +17,7 @@ from ha.report.quorum import quorum_loss
 from ha.report.text import GROUPS, capitalized, degraded_requests, enumeration
 
 _ENTRIES = 20
-_HARMLESS_TO_VOTES = ("delay", "bandwidth", "slow-disk", "clock-offset", "clock-rate")
+_HARMLESS_TO_VOTES = ("delay", "bandwidth", "packet-loss", "throttle", "slow-disk", "clock-offset", "clock-rate")
 """A member under these faults still takes part in elections."""
 
 State: TypeAlias = Literal["healthy", "degraded", "down", "waiting"]

@@ -41,6 +41,8 @@ from ha.spec.problems import Problems
 VISIBLE_S = 60.0
 _BLOCK_S = 60.0
 """The timeline is drawn up to the end of the current block of this length."""
+_LOSS_SHARE = 0.2
+_CPU_SHARE = 0.01
 _SLOW_S = 0.1
 _ENTRIES_SHOWN = 60
 _CHIP_LETTERS = 25
@@ -320,7 +322,12 @@ def _controls(topology: Topology, seen: Observations, node: NodeRecord, componen
         "Freeze": Fault(fault="pause", target=target, at_s=0.0),
         "Isolate": Fault(fault="partition", target=target, at_s=0.0),
         "Slow down": Fault(fault="delay", target=target, at_s=0.0, latency_s=_SLOW_S),
+        "Lose packets": Fault(fault="packet-loss", target=target, at_s=0.0, share=_LOSS_SHARE),
+        "Throttle CPU": Fault(fault="throttle", target=target, at_s=0.0, share=_CPU_SHARE),
     }
+    if part == "etcd":
+        members = Target(select="etcd")
+        faults["Slow down all members"] = Fault(fault="delay", target=members, source=members, latency_s=_SLOW_S)
     return el(
         "p", [_button(label, fault) for label, fault in faults.items() if fits(topology, fault)], class_="buttons"
     )

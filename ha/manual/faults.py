@@ -15,7 +15,8 @@ _RULES = """\
 ## How long a fault lasts
 
 A fault lasts for its `for`, or until the load ends. Its undo releases what it holds back: data under `partition`,
-`delay` and `bandwidth`, and syncs under `slow-disk`. The `for` of `stop` begins when the processes have exited.
+`delay`, `bandwidth` and `packet-loss`, and syncs under `slow-disk`. The `for` of `stop` begins when the processes have
+exited.
 
 `kill` and `wipe-disk` of one process are crashes, whatever their `for` is. The kubelet restarts the process after its
 back-off. The init system restarts the kubelet and the load balancer. The result records the time of each restart.
@@ -37,7 +38,7 @@ The end of one fault never ends another, in `ha run`, `ha chaos` and the live vi
 | `restart` or `stop` of a paused process | SIGKILL, because it cannot handle SIGTERM |
 | `kill` or `restart` of what another fault keeps down | it stays down; the evidence is `already down` |
 | a process dies while its kubelet is paused or stopped | it stays down until the kubelet runs |
-| partitions, refusals and faults of disks | each stays in force until its own end |
+| partitions, refusals, losses, throttles and faults of disks | each stays in force until its own end |
 | delays, slow disks and clock offsets | they are summed; clock rates are multiplied; the lowest bandwidth applies |
 
 `kill` or `restart` of a process that is between two starts hits nothing, and is not attested.
@@ -47,12 +48,18 @@ The end of one fault never ends another, in `ha run`, `ha chaos` and the live vi
 Faults of processes and links also hit the real etcd and HAProxy. So do `slow-disk` and `disk-error`, for the real etcd.
 The other faults of disks, and those of clocks, do not: `ha` rejects them before the run.
 
-A fault of links covers every connection between the components of two nodes. It does not cover clients, which are no
-nodes. Nor does it cover a command in a Pod that connects straight to an address on another node, without a Service.
+With `network: namespaces`, a fault of links acts on the packets of every program, and the evidence is the count of
+frames on each link. On loopback the processes disturb their own connections. That does not cover a command in a Pod
+that connects straight to an address on another node, without a Service. A fault of links spares the clients, unless it
+has `from: clients`, which loopback does not support.
 
-The processes themselves disturb their links, disks and clocks. They confirm it, and count the effects. A disturbance
-without any effect is not evidence: for example, a partition between nodes that exchange no data, or a full disk
-without writes. In the simulated world the evidence comes from the simulation itself."""
+A simulation and loopback have no packets. There `packet-loss` delays data by TCP's retransmission timeout, 200 ms and
+doubling, or until a later write reveals the loss. A simulation has no processor time either: `throttle` charges 0.1 ms
+for each step of a task.
+
+The processes themselves disturb their disks and clocks. They confirm it, and count the effects. A disturbance without
+any effect is not evidence: for example, a partition between nodes that exchange no data, a full disk without writes,
+or a throttle of a process that needs less than its share. In a simulation the evidence comes from the simulation."""
 
 
 def markdown() -> str:

@@ -21,6 +21,8 @@ _VICTIM_STATES: Mapping[str, str] = {
     "bridge-partition": "partly cut off",
     "delay": "on a slow network",
     "bandwidth": "on a slow network",
+    "packet-loss": "losing packets",
+    "throttle": "short of CPU",
     "refuse": "refusing connections",
     "reset": "losing connections",
     "disk-full": "out of disk space",

@@ -42,6 +42,8 @@ _LINK_EVIDENCE = "every process confirms it; the bytes and connections that it h
 _DISK_EVIDENCE = "every process confirms it; the syncs that failed"
 _BOOT_JITTER_S_MAX = 20
 """The injector allows 30 s for undoing a fault."""
+_SHARES: Mapping[FaultName, tuple[float, float]] = {"packet-loss": (0.0001, 0.99), "throttle": (0.01, 1)}
+"""A loss of all packets is a partition. The smallest CPU limit of Linux is 1 ms in 100 ms."""
 _INSIDE_ONLY = "works only inside our own programs"
 
 FAULT_KINDS: dict[FaultName, FaultKind] = {
@@ -60,6 +62,12 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     ),
     "restart": FaultKind(
         "SIGTERM to a node or a process, which is then started again", "the exit, and the new process", instant=True
+    ),
+    "throttle": FaultKind(
+        "limits a node or a process to a share of one processor. As under a CPU limit, it stalls when it has used its "
+        "share of 100 ms",
+        "the stalls",
+        required=("share",),
     ),
     "partition": FaultKind(
         "cuts all traffic between the target and the other nodes, in one or both directions",
@@ -95,6 +103,14 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
         "every process confirms it; the bytes that it held up",
         required=("bytes_per_s",),
         optional=("from",),
+        component=False,
+        link=True,
+    ),
+    "packet-loss": FaultKind(
+        "drops a share of the packets between the target and the other nodes, in one or both directions",
+        "the packets that were lost",
+        required=("share",),
+        optional=("from", "direction"),
         component=False,
         link=True,
     ),
@@ -195,6 +211,7 @@ def check_fields(fault: Fault, path: str, report: Report) -> None:
         "bytes_per_s": fault.bytes_per_s,
         "offset": fault.offset_s,
         "rate": fault.rate,
+        "share": fault.share,
     }
     own = (*kind.required, *kind.optional)
     for name, value in given.items():
@@ -211,15 +228,18 @@ def check_fields(fault: Fault, path: str, report: Report) -> None:
             report(f"{path}.jitter", "only a whole node can boot later", allowed="no jitter, or no component")
         if fault.jitter_s > _BOOT_JITTER_S_MAX:
             report(f"{path}.jitter", f"{fault.jitter_s:g}s is too long", allowed=f"at most {_BOOT_JITTER_S_MAX}s")
+    least, most = _SHARES.get(fault.fault, (0, 1))
+    if fault.share is not None and not least <= fault.share <= most:
+        report(f"{path}.share", f"found {fault.share:g}", allowed=f"for {fault.fault}, {least:g} to {most:g}")
     if fault.source is not None:
-        _check_source(fault.source, fault.target, f"{path}.from", report)
+        _check_source(fault, fault.source, f"{path}.from", report)
 
 
-def _check_source(source: Target, target: Target, path: str, report: Report) -> None:
+def _check_source(fault: Fault, source: Target, path: str, report: Report) -> None:
     if source.component is not None:
         report(f"{path}.component", "a link connects nodes, not processes", allowed="no component")
-    if source.select == target.select and target.take == "all":
-        report(path, "both ends of the links are the same nodes", allowed="nodes outside the target")
+    elif source.select == fault.target.select and fault.target.take == "all" != source.take:
+        report(f"{path}.take", "the target leaves none of these nodes", allowed="all, for the links among them")
 
 
 def check_moment(fault: Fault, components: Collection[str], topology: Topology, path: str, report: Report) -> None:
@@ -254,10 +274,12 @@ def check_other_end(fault: Fault, hit: Collection[str], others: Collection[str],
 
     `hit`: the nodes that it hits in any case. `others`: the nodes that may be at the other end.
     """
+    if fault.is_within_target and len(hit) > 1:
+        return
     if "from" in FAULT_KINDS[fault.fault].optional and set(others) <= set(hit):
         whole = fault.source is None
         message = "no node is outside the target" if whole else "all of these nodes are in the target"
-        allowed = "a target that leaves out some nodes" if whole else "nodes outside the target"
+        allowed = "a target that leaves out some nodes, or 'from'" if whole else "nodes outside the target"
         report(f"{path}.{'target' if whole else 'from'}", message, allowed=allowed)
 
 

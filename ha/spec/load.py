@@ -150,6 +150,8 @@ def check_overridden(spec: Scenario, loaded: LoadedScenario) -> None:
     _check_topology(spec.topology, spec.world, report)
     experiment_problems, report = loaded.experiment.problems()
     rules.combination(spec.topology, spec.experiment, report)
+    if spec.world == "real" and spec.topology.network == "loopback":
+        rules.on_loopback(spec.experiment, report)
     other_problems, report = Part(loaded.given).problems()
     rules.scenario(spec, report)
     found = [*topology_problems.found, *experiment_problems.found, *other_problems.found]

@@ -223,11 +223,16 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     ] = field(name="every", default=None)
     source: Annotated[
         Target | None,
-        Meta(description="Faults of links: the nodes at the other end. Default: all nodes outside the target."),
+        Meta(
+            description="Faults of links: the nodes at the other end. Default: all nodes outside the target. The same "
+            "as the target: the links among its nodes. clients: the clients of the load, except on loopback."
+        ),
     ] = field(name="from", default=None)
     direction: Annotated[
         Direction | None,
-        Meta(description="partition: inbound cuts traffic to the target, outbound traffic from it. Default: both."),
+        Meta(
+            description="partition, packet-loss: inbound hits traffic to the target, outbound from it. Default: both."
+        ),
     ] = None
     latency_s: Annotated[Period | None, Meta(description="delay, slow-disk: the latency that is added.")] = field(
         name="latency", default=None
@@ -248,6 +253,18 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Annotated[float, Meta(gt=0, le=100)] | None,
         Meta(description="clock-rate: how many seconds the wall clock advances in one second."),
     ] = None
+    share: Annotated[
+        Annotated[float, Meta(gt=0, le=1)] | None,
+        Meta(
+            description="packet-loss: the share of the packets that are lost. throttle: the share of one processor "
+            "that is left. 0.1 is 10 %."
+        ),
+    ] = None
+
+    @property
+    def is_within_target(self) -> bool:
+        """Whether it hits the links among the nodes of its target."""
+        return self.source == self.target and self.target.take == "all"
 
     def occurrences_s(self, load_s: float) -> list[float]:
         """Return the times of all injections within a load of `load_s` seconds."""

@@ -18,7 +18,7 @@ from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Top
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
 from ha.spec.targets import NODE_NAME, SELECTORS, Targets, count_taken, is_fixed
 from ha.spec.timings import Timings
-from ha.spec.vocabulary import Phase, SafetyChecker
+from ha.spec.vocabulary import CLIENTS, Phase, SafetyChecker
 from ha.spec.workloads import WORKLOADS, check_measurable, check_workload_fields
 
 _CHECKERS_OF_API: Collection[SafetyChecker] = ("watch-cache", "takeovers", "pods", "ejection")
@@ -28,6 +28,8 @@ _PHASES_OF_API: Collection[Phase] = (
     "node_not_ready",
     "pods_running_elsewhere",
 )
+
+_FROM_CLIENTS = Target(select=CLIENTS)
 
 
 # ---- a topology
@@ -107,7 +109,7 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
     for i, fault in enumerate(spec.faults):
         _check_schedule(spec, i, fault, present, report)
         _check_select(fault.target, f"faults[{i}].target", report)
-        if fault.source is not None:
+        if fault.source is not None and fault.source != _FROM_CLIENTS:
             _check_select(fault.source, f"faults[{i}].from", report)
         faults.check_fields(fault, f"faults[{i}]", report)
     for path, bound in _bounds(spec):
@@ -146,6 +148,9 @@ def _check_schedule(spec: Experiment, i: int, fault: Fault, present: Collection[
 
 def _check_select(target: Target, path: str, report: Report) -> None:
     if target.select in SELECTORS or NODE_NAME.fullmatch(target.select):
+        return
+    if target.select == CLIENTS:
+        report(path, "the clients can only be the other end of links", allowed="'from: clients', with any target")
         return
     allowed = ", ".join(SELECTORS) + ", or the name of a node such as control-plane-1"
     report(path, f"unknown target {target.select!r}", allowed=allowed, near=nearest(target.select, SELECTORS))
@@ -223,6 +228,8 @@ def manual_fault(topology: Topology, fault: Fault, report: Report) -> None:
         workloads=[Workload(type="register")],
         faults=[fault],
     )
+    if fault.source == _FROM_CLIENTS:
+        report("from", "only a run has clients that a fault can reach", allowed="nodes")
     experiment(alone, (), report_field)
     combination(topology, alone, report_field)
 
@@ -241,6 +248,8 @@ def _check_fault(topology: Topology, fault: Fault, path: str, report: Report) ->
     hits_all = hit and (len(hit) == 1 or is_fixed(fault.target))
     if hits_all and others:
         faults.check_other_end(fault, hit, others, path, report)
+    if fault.is_within_target and targets.count(fault.target.select) == 1 and not hits_all:
+        report(f"{path}.from", "one node has no link to itself", allowed="nodes outside the target")
     if fault.source is not None and not (hits_all and set(others) <= set(hit)):
         _check_source_count(targets, fault.target, fault.source, f"{path}.from", report)
 
@@ -354,6 +363,14 @@ def scenario(spec: Scenario | ScenarioFile, report: Report) -> None:
         if isinstance(spec.experiment, Experiment) and branch.at_s > spec.experiment.duration_s:
             allowed = f"before the load ends at {format_duration(spec.experiment.duration_s)}"
             report(f"branches[{i}].at", f"found {format_duration(branch.at_s)}", allowed=allowed)
+
+
+def on_loopback(spec: Experiment, report: Report) -> None:
+    """Report faults that need a network of namespaces, or a simulation."""
+    for i, fault in enumerate(spec.faults):
+        if fault.source == _FROM_CLIENTS:
+            allowed = "nodes; or run it with --network namespaces or --world sim"
+            report(f"faults[{i}].from", "on loopback no fault reaches the clients", allowed=allowed)
 
 
 def simulated(topology: Topology, report: Report, path: str | None = None) -> None:

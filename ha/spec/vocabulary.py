@@ -26,6 +26,8 @@ EtcdTopology: TypeAlias = Literal["stacked", "external"]
 Engine: TypeAlias = Literal["pysyncobj", "pysyncobj-stock", "etcd"]
 LoadBalancerEngine: TypeAlias = Literal["embedded", "haproxy"]
 NetworkName: TypeAlias = Literal["loopback", "namespaces"]
+CLIENTS = "clients"
+"""The node of the clients of a load, in a simulation and on a network of namespaces."""
 Reads: TypeAlias = Literal["engine", "log"]
 Component: TypeAlias = Literal[
     "cloud-controller-manager",
@@ -46,11 +48,13 @@ FaultName: TypeAlias = Literal[
     "stop",
     "pause",
     "restart",
+    "throttle",
     "partition",
     "ring-partition",
     "bridge-partition",
     "delay",
     "bandwidth",
+    "packet-loss",
     "refuse",
     "reset",
     "disk-full",

@@ -28,6 +28,7 @@ from uuid import UUID
 
 import msgspec
 
+from ha.spec.vocabulary import CLIENTS
 from ha.world.containers import Command, Container, ContainerSpec, Mount, NoCommandsError
 from ha.world.disk import Disk, File
 from ha.world.disturbances import (
@@ -103,9 +104,6 @@ __all__ = [
     "url",
     "with_tls",
 ]
-
-CLIENTS: Final = "clients"
-"""The node of the clients of a load, on a network of namespaces."""
 
 Signal: TypeAlias = Literal["kill", "terminate", "pause", "resume"]
 SIGNALS: Final[Mapping[Signal, Signals]] = {
@@ -374,7 +372,7 @@ class World(Protocol):
         """A host outside the cluster, in this process, for a client of the cluster. It has no process table.
 
         `tls`: the default credentials of its connections, by server port.
-        `is_load`: on a network of namespaces, it lives on the node `CLIENTS`, whose links can be disturbed.
+        `is_load`: except on loopback, it lives on the node `CLIENTS`, whose links can be disturbed.
         """
         ...
 

@@ -1,4 +1,4 @@
-"""Disturbances: what a fault leaves in force on links, disks and clocks until it is undone.
+"""Disturbances: what a fault leaves in force on links, disks, clocks and processors until it is undone.
 
 Both worlds implement all of them. Disturbances add up: two cuts of the same link keep it cut until both are lifted.
 Delays and clock offsets are summed, clock rates multiplied. Lifting a disturbance releases the data and the syncs that
@@ -104,7 +104,7 @@ class ClockRate(msgspec.Struct, frozen=True, tag=True):
 
 
 class Throttle(msgspec.Struct, frozen=True, tag=True):
-    """A process, or all processes of a node together, get at most this `share` of one processor."""
+    """A process, or all processes of a node together, get at most this `share` of a processor: see `cpu_quota`."""
 
     node: str
     share: float
@@ -115,7 +115,7 @@ LinkDisturbance: TypeAlias = Cut | Delay | Bandwidth | PacketLoss | Refuse
 DiskDisturbance: TypeAlias = DiskFull | DiskError | SlowDisk | TornWrite
 """Without `BitFlip`, which changes the data and not how the disk works."""
 ClockDisturbance: TypeAlias = ClockOffset | ClockRate
-Disturbance: TypeAlias = LinkDisturbance | DiskDisturbance | BitFlip | ClockDisturbance
+Disturbance: TypeAlias = LinkDisturbance | DiskDisturbance | BitFlip | ClockDisturbance | Throttle
 
 
 def describe(disturbance: Disturbance) -> dict[str, object]:

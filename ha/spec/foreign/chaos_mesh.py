@@ -23,6 +23,7 @@ _EQUIVALENT: dict[tuple[str, str], FaultName] = {
     ("network", "partition"): "partition",
     ("network", "delay"): "delay",
     ("network", "bandwidth"): "bandwidth",
+    ("network", "loss"): "packet-loss",
     ("pod", "pod-kill"): "kill",
     ("pod", "container-kill"): "kill",
     ("pod", "pod-failure"): "stop",
@@ -38,6 +39,7 @@ _EQUIVALENT: dict[tuple[str, str], FaultName] = {
 """By the type of chaos and its action."""
 _SIMILAR: dict[str, FaultName] = {
     "network": "delay",
+    "stress": "throttle",
     "io": "disk-error",
     "dns": "refuse",
     "http": "refuse",
@@ -45,7 +47,7 @@ _SIMILAR: dict[str, FaultName] = {
     "gcp": "kill",
     "azure": "kill",
 }
-"""For other actions. Any other type of chaos, such as stress, gets a pause."""
+"""For other actions. Any other type of chaos gets a pause."""
 _COMPONENTS: tuple[Component, ...] = ("etcd", "kube-apiserver", "kube-scheduler", "kube-controller-manager")
 _RATE = re.compile(r"([0-9]{1,6})([kmg]?)(bps|bit)")
 _ENOSPC = "28"
@@ -140,7 +142,9 @@ def _target(pods: Node | None, fault: FaultName) -> Target:
     count = int(value[:9]) if value.isdecimal() else 1
     count = {"all": nodes, "fixed": count, "fixed-percent": nodes * count // 100}.get(mode, 1)
     take: Literal["one", "majority", "all"] = "all" if count >= nodes else "majority" if count > 1 else "one"
-    return Target(select=select, take=take, component=component if fault in ("kill", "pause", "stop") else None)
+    return Target(
+        select=select, take=take, component=component if fault in ("kill", "pause", "stop", "throttle") else None
+    )
 
 
 def _written(target: Target) -> str:
@@ -153,8 +157,8 @@ def _other_ends(chaos: _Chaos, fault: FaultName, target: Target) -> dict[str, st
     if "from" not in FAULT_KINDS[fault].optional or child(chaos.spec, "target") is None:
         return {}
     source = _target(child(chaos.spec, "target"), fault)
-    if source.select == target.select and target.take == "all":
-        return {"# from": "left out, because ha cannot have the same nodes at both ends"}
+    if source.select == target.select and target.take == "all" != source.take:
+        return {"# from": "left out, because the target leaves none of these nodes"}
     return {"from": _written(source)}
 
 
@@ -181,6 +185,9 @@ def _values(fault: FaultName, spec: Node | None) -> dict[str, str]:
             return {"latency": format_duration(latency_s)} | ({"jitter": format_duration(jitter_s)} if jitter_s else {})
         case "bandwidth":
             return {"bytes_per_s": str(_bytes_per_s(text(spec, "bandwidth", "rate")))}
+        case "packet-loss" | "throttle":
+            percent = re.fullmatch(r"[0-9]{1,3}(\.[0-9]+)?", text(spec, "loss", "loss"))
+            return {"share": f"{min(max(float(percent[0]) / 100, 0.001), 0.99) if percent else 0.1:g}"}
         case "clock-offset":
             offset = text(spec, "timeOffset")
             sign = "-" if offset.startswith("-") else ""

@@ -18,7 +18,7 @@ from random import Random
 
 import trio
 
-from ha.world import BitFlip, Disturbance, Evidence, Link, NotAttestedError
+from ha.world import BitFlip, Disturbance, Evidence, Link, NotAttestedError, Throttle
 from ha.world.clock_skew import ClockSkew
 from ha.world.disturbances import (
     ClockDisturbance,
@@ -63,6 +63,9 @@ class Disturbances:
         self._last_number += 1
         active = protocol.ActiveDisturbance(self._last_number, disturbance)
         self._active.append(active)
+        if isinstance(disturbance, Throttle):  # the zygote applies it, so no process has to answer
+            await self._apply([])
+            return evidence
         answers = list((await self._apply(nodes)).processes.values())
         evidence["processes"] = len(answers)
         if isinstance(disturbance, ClockDisturbance):

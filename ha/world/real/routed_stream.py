@@ -74,7 +74,12 @@ class _Queue:
         size = len(item) if isinstance(item, bytes) else 0
         self._link.count_held(size)
         late_s = max(0.0, self._opens_at - trio.current_time())
-        self._last_arrival = max(self._last_arrival, self._link.arrival(size) + late_s)
+        arrival, lost_s = self._link.arrival(size) + late_s, self._link.retransmission_s()
+        if self._link.losses and not lost_s and self._last_arrival > arrival:  # it reveals an earlier loss
+            again = arrival + self._back.latency_s() + self._link.latency_s() + self._link.retransmission_s()
+            self._items = deque((min(at, again), waiting) for at, waiting in self._items)
+            self._last_arrival = min(self._last_arrival, again)
+        self._last_arrival = max(self._last_arrival, arrival + lost_s)
         self._items.append((self._last_arrival, item))
         self._used_bytes += size
         self.wake()

@@ -21,10 +21,11 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ha.world import Address, Bandwidth, Cut, Delay, Link, Refuse, external_source
+from ha.world import Address, Bandwidth, Cut, Delay, Link, PacketLoss, Refuse, external_source
 from ha.world.disturbances import LinkDisturbance
 from ha.world.real.shared_memory import SharedMemory
 from ha.world.real.zygote.protocol import ActiveDisturbance
+from ha.world.retransmission import retransmission_s
 
 if TYPE_CHECKING:
     from ha.world.real.routed_stream import RoutedStream
@@ -33,7 +34,18 @@ if TYPE_CHECKING:
 class LinkState:
     """The disturbances of one link."""
 
-    __slots__ = ("_cuts", "_holding", "_random", "_refusals", "_shared", "bandwidths", "delays", "lifts", "link")
+    __slots__ = (
+        "_cuts",
+        "_holding",
+        "_random",
+        "_refusals",
+        "_shared",
+        "bandwidths",
+        "delays",
+        "lifts",
+        "link",
+        "losses",
+    )
 
     def __init__(self, link: Link, shared: SharedMemory, random: Random) -> None:
         self.link, self._shared, self._random = link, shared, random
@@ -42,10 +54,12 @@ class LinkState:
         self._refusals: list[int] = []
         self._holding: list[int] = []
         """Those that hold back data: cuts, delays and bandwidths."""
+        self.losses: dict[int, PacketLoss] = {}
+        """By number."""
         self.delays: list[Delay] = []
         self.bandwidths: list[Bandwidth] = []
         self.lifts = 0
-        """How often a delay or a bandwidth was lifted."""
+        """How often a delay, a bandwidth or a loss was lifted."""
 
     @property
     def is_cut(self) -> bool:
@@ -54,7 +68,7 @@ class LinkState:
     @property
     def is_disturbed(self) -> bool:
         """Whether data cannot pass freely."""
-        return bool(self._holding)
+        return bool(self._holding or self.losses)
 
     def set_active(self, active: Sequence[ActiveDisturbance]) -> None:
         """Replace the disturbances in force. Ignores those that do not affect this link."""
@@ -65,18 +79,27 @@ class LinkState:
         ]
         self._cuts = [number for number, disturbance in own if isinstance(disturbance, Cut)]
         self._refusals = [number for number, disturbance in own if isinstance(disturbance, Refuse)]
-        self._holding = [number for number, disturbance in own if not isinstance(disturbance, Refuse)]
+        self._holding = [number for number, disturbance in own if isinstance(disturbance, Cut | Delay | Bandwidth)]
+        losses = {number: disturbance for number, disturbance in own if isinstance(disturbance, PacketLoss)}
+        self.lifts += bool(self.losses.keys() - losses.keys())
         delays = [disturbance for _, disturbance in own if isinstance(disturbance, Delay)]
         self.lifts += len(delays) < len(self.delays) or any(one not in delays for one in self.delays)
         bandwidths = [disturbance for _, disturbance in own if isinstance(disturbance, Bandwidth)]
         if any(one not in bandwidths for one in self.bandwidths):
             self._shared.free_link(self.link)
             self.lifts += 1
-        self.delays, self.bandwidths = delays, bandwidths
+        self.delays, self.bandwidths, self.losses = delays, bandwidths, losses
 
     def latency_s(self) -> float:
         """Additional latency of data that is sent now."""
         return sum(one.latency_s + one.jitter_s * self._random.random() for one in self.delays)
+
+    def retransmission_s(self, *, is_handshake: bool = False) -> float:
+        """How much later data that is sent now arrives, because it is lost. Counts the loss."""
+        late_s = retransmission_s(self.losses.values(), self._random, is_handshake=is_handshake)
+        for number in self.losses if late_s else ():
+            self._shared.count(number, "packets_lost")
+        return late_s
 
     def count_held(self, size_bytes: int) -> None:
         for number in self._holding:
@@ -138,7 +161,8 @@ class Route:
     async def handshake(self, address: Address) -> None:
         """Delay or refuse a connection that is dialled, as the disturbances require. Raises ConnectionRefusedError."""
         await self._wait_open()
-        delay_s = self.latency_s()
+        lost_s = sum(link.retransmission_s(is_handshake=True) for link in (self.there, self.back))
+        delay_s = self.latency_s() + lost_s
         if delay_s:
             with trio.move_on_after(delay_s) as waiting:
                 while True:  # a delay that is lifted releases the handshake

@@ -16,7 +16,9 @@ from typing import Literal, TypeAlias, get_args
 
 from ha.world import Link
 
-Effect: TypeAlias = Literal["bytes_held", "connections_held", "connections_refused", "refused", "slowed", "torn"]
+Effect: TypeAlias = Literal[
+    "bytes_held", "connections_held", "connections_refused", "packets_lost", "refused", "slowed", "torn", "stalls"
+]
 _EFFECTS: tuple[Effect, ...] = get_args(Effect)
 _DISTURBANCES = 1024
 """More disturbances than are ever in force at once."""

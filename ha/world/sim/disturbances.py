@@ -1,4 +1,4 @@
-"""Imposes disturbances on the simulated links, disks and clocks, and counts their effects as evidence."""
+"""Imposes disturbances on the simulated links, disks, clocks and processors, and counts their effects as evidence."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ from ha.world import (
     Evidence,
     Link,
     NotAttestedError,
+    PacketLoss,
+    Throttle,
     TornWrite,
 )
 from ha.world.clock_skew import ClockSkew
@@ -27,6 +29,7 @@ from ha.world.disturbances import (
 )
 from ha.world.sim.disk import FlippedBit, SimDisk
 from ha.world.sim.host import EPOCH_S
+from ha.world.sim.throttles import SimThrottles
 from ha.world.sim.wire import Wire
 
 
@@ -48,6 +51,7 @@ class SimDisturbances:
     _disks: Mapping[tuple[str, str], SimDisk]
     _clock: Callable[[str], ClockSkew]
     _trace: Callable[[str], None]
+    _throttles: SimThrottles
     imposed: list[_Imposed] = field(default_factory=list)
 
     def impose(self, disturbance: Disturbance) -> Evidence:
@@ -61,6 +65,8 @@ class SimDisturbances:
         elif isinstance(disturbance, DiskDisturbance):
             for disk in self._affected_disks(disturbance):
                 disk.disturbances.append(disturbance)
+        elif isinstance(disturbance, Throttle):
+            self._throttles.impose(disturbance)
         elif isinstance(disturbance, BitFlip):
             flipped = self._flip_bit(disturbance)
             effect = {"file": flipped.path, "byte": flipped.offset, "bit": flipped.bit}
@@ -83,6 +89,8 @@ class SimDisturbances:
         elif isinstance(disturbance, DiskDisturbance):
             for disk in self._affected_disks(disturbance):
                 disk.lift(disturbance)
+        elif isinstance(disturbance, Throttle):
+            effect["stalls"] = self._throttles.lift(disturbance)
         elif isinstance(disturbance, BitFlip):
             assert imposed.flipped is not None
             is_repaired = imposed.flipped.repair(self._affected_disks(disturbance))
@@ -127,6 +135,8 @@ class SimDisturbances:
         """Effects that disturbances of this kind have had so far. The difference over time is evidence."""
         if isinstance(disturbance, LinkDisturbance):
             links = [self._wire.link(*direction) for direction in self._directions(disturbance.links)]
+            if isinstance(disturbance, PacketLoss):
+                return {"packets_lost": sum(link.lost for link in links)}
             return {
                 "bytes_held": sum(link.held_bytes for link in links),
                 "connections_held": sum(link.stalled for link in links),

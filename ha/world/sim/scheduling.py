@@ -16,6 +16,7 @@ import gc
 from collections.abc import Awaitable, Callable, Iterator, MutableSequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import partial
 from random import Random
 from typing import Any, TypeVar
 
@@ -23,7 +24,7 @@ import outcome
 import trio
 from trio._core import _run
 
-from ha.world.sim.clock import SimClock, StuckError
+from ha.world.sim.clock import SimClock, StuckError, clock
 from ha.world.sim.escape import watched
 from ha.world.sim.shortcuts import shortcuts
 from ha.world.sim.streams import tracked
@@ -53,23 +54,23 @@ def simulate(main: Callable[[], Awaitable[T]], *, seed: int) -> T:
     Raises EscapeError when a component used the real clock, threads or unseeded randomness, StuckError when a task
     never blocks, and whatever `main` raises.
     """
-    clock = SimClock()
+    virtual = SimClock()
     watch = watched(lambda: PROCESS.get() is not None)
     with (
         tracked(),
         deterministic(seed),
         _rare_io_polls(),
-        shortcuts(clock),
+        shortcuts(virtual),
         _manual_garbage_collection(),
         watch,
     ):
         try:
             # A KeyboardInterrupt inside a component could be taken for the component's own failure, or for bad input
             # by a parser.
-            return trio.run(main, clock=clock, restrict_keyboard_interrupt_to_checkpoints=True)
+            return trio.run(main, clock=virtual, restrict_keyboard_interrupt_to_checkpoints=True)
         except BaseException as error:
-            if clock.stuck is not None:
-                raise StuckError(clock.stuck) from error
+            if virtual.stuck is not None:
+                raise StuckError(virtual.stuck) from error
             raise
 
 
@@ -129,10 +130,12 @@ def _manual_garbage_collection() -> Iterator[None]:
 
 
 class Gate:
-    """Holds the tasks of paused processes. Only one gate may be installed at a time."""
+    """Holds the tasks of paused and of throttled processes. Only one gate may be installed at a time."""
 
     def __init__(self) -> None:
         self._held: dict[object, list[_run.Task]] = {}
+        self._runs_at: Callable[[Any], float] | None = None
+        self._throttled: dict[_run.Task, object] = {}
         self._reschedule = _run.Runner.reschedule
 
     @contextmanager
@@ -144,6 +147,7 @@ class Gate:
             _run.Runner.reschedule = self._reschedule  # type: ignore[method-assign]
 
     def _intercept_reschedule(self) -> None:
+        """Intercept trio's scheduling while any process is held, because that slows every step."""
         original, held = self._reschedule, self._held
 
         def reschedule(
@@ -156,8 +160,25 @@ class Gate:
             if process in held:
                 runner.runq.pop()
                 held[process].append(task)
+            elif process and self._runs_at and (at := self._runs_at(process)) > clock().current_time():
+                self._throttled[runner.runq.pop()] = process
+                clock().call_at(at, partial(self._unthrottle, task))
 
-        _run.Runner.reschedule = reschedule  # type: ignore[method-assign, assignment]
+        _run.Runner.reschedule = reschedule if held or self._runs_at else original  # type: ignore[method-assign, assignment]
+
+    def throttle(self, runs_at: Callable[[Any], float] | None) -> None:
+        """Ask `runs_at`, before each step of a process, for the time of that step. None: do not ask any more.
+
+        The steps that wait because of an earlier answer run now.
+        """
+        self._runs_at = runs_at
+        for task in list(self._throttled):
+            self._unthrottle(task)
+        self._intercept_reschedule()
+
+    def _unthrottle(self, task: _run.Task) -> None:
+        if (process := self._throttled.pop(task, None)) is not None:
+            self._held.get(process, _run.GLOBAL_RUN_CONTEXT.runner.runq).append(task)
 
     def close(self, process: object) -> None:
         """Stop running the tasks of a process."""
@@ -165,15 +186,13 @@ class Gate:
         stopped = [task for task in runnable if task.context.get(PROCESS) is process]
         for task in stopped:
             runnable.remove(task)
-        if not self._held:
-            self._intercept_reschedule()
         self._held[process] = stopped
+        self._intercept_reschedule()
 
     def open(self, process: object) -> None:
         """Run the tasks of a process again, including those that became runnable meanwhile."""
         _run.GLOBAL_RUN_CONTEXT.runner.runq.extend(self._held.pop(process, ()))
-        if not self._held:
-            _run.Runner.reschedule = self._reschedule  # type: ignore[method-assign]
+        self._intercept_reschedule()
 
     def is_closed(self, process: object) -> bool:
         return process in self._held

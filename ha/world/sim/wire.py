@@ -21,8 +21,9 @@ from typing import TYPE_CHECKING, TypeAlias
 
 import trio
 
-from ha.world import Address, Bandwidth, Cut, Delay, Refuse
+from ha.world import Address, Bandwidth, Cut, Delay, PacketLoss, Refuse
 from ha.world.disturbances import LinkDisturbance
+from ha.world.retransmission import retransmission_s
 from ha.world.sim.clock import SimClock, clock, sleep_until
 from ha.world.sim.trace import Trace
 
@@ -40,7 +41,10 @@ _Direction: TypeAlias = tuple[str, str]
 class _Link:
     """One direction between two addresses: its disturbances, its pipes, and counters for evidence."""
 
-    __slots__ = ("bandwidths", "cuts", "delays", "free_at", "held_bytes", "pipes", "refusals", "refused", "stalled")
+    __slots__ = (
+        "bandwidths", "cuts", "delays", "free_at", "held_bytes", "losses", "lost", "pipes", "refusals", "refused",
+        "stalled",
+    )  # fmt: skip
 
     def __init__(self) -> None:
         self.cuts = 0
@@ -49,6 +53,9 @@ class _Link:
         """Number of `Refuse` disturbances in force."""
         self.delays: list[Delay] = []
         self.bandwidths: list[Bandwidth] = []
+        self.losses: list[PacketLoss] = []
+        self.lost = 0
+        """Packets that were lost."""
         self.free_at = 0.0
         """When the link has sent everything that waits for its bandwidth."""
         self.pipes: dict[Pipe, None] = {}
@@ -98,6 +105,12 @@ class Wire:
             at += delay.latency_s + delay.jitter_s * random()
         return at
 
+    def retransmission_s(self, link: _Link, *, is_handshake: bool = False) -> float:
+        """How much later data that is sent now arrives, because it is lost. Counts the loss."""
+        late_s = retransmission_s(link.losses, self.random, is_handshake=is_handshake)
+        link.lost += late_s > 0
+        return late_s
+
     def silence(self, ip: str) -> None:
         """Cut all links of a node that lost its power."""
         if ip not in self._silent:
@@ -126,6 +139,8 @@ class Wire:
                     link.delays.append(disturbance)
                 case Bandwidth():
                     link.bandwidths.append(disturbance)
+                case PacketLoss():
+                    link.losses.append(disturbance)
 
     def lift(self, disturbance: LinkDisturbance, directions: Iterable[_Direction]) -> None:
         restored = list(directions)
@@ -141,7 +156,9 @@ class Wire:
                 case Bandwidth():
                     link.bandwidths.remove(disturbance)
                     link.free_at = 0.0
-            if isinstance(disturbance, Delay | Bandwidth):
+                case PacketLoss():
+                    link.losses.remove(disturbance)
+            if isinstance(disturbance, Delay | Bandwidth | PacketLoss):
                 for pipe in link.pipes:
                     pipe.release()
         self._lifts.unpark_all()
@@ -172,9 +189,10 @@ class Wire:
         there, back = self.link(source, destination), self.link(destination, source)
 
         def answered_at() -> float:
-            return self.arrival(back, self.arrival(there, clock().current_time(), 0), 0)
+            lost_s = sum(self.retransmission_s(link, is_handshake=True) for link in (there, back) if link.losses)
+            return self.arrival(back, self.arrival(there, clock().current_time(), 0), 0) + lost_s
 
-        if not (there.delays or there.bandwidths or back.delays or back.bandwidths):
+        if not any(link.delays or link.bandwidths or link.losses for link in (there, back)):
             await sleep_until(answered_at())
             return
         with trio.move_on_at(answered_at()) as waiting:
@@ -244,11 +262,23 @@ class Pipe:
         wire.trace.add(now, self.number, data)
         if link.cuts or link.delays or link.bandwidths:
             link.held_bytes += len(data)
-        arrival = max(self._last_arrival, wire.arrival(link, now, len(data)))
-        self._last_arrival = arrival
+        arrival = wire.arrival(link, now, len(data))
+        if link.losses:
+            arrival = self._with_losses(arrival)
+        arrival = self._last_arrival = max(self._last_arrival, arrival)
         self._in_flight.append((arrival, data))
         self._used_bytes += len(data)
         self._clock.call_at(arrival, self.arrive)
+
+    def _with_losses(self, arrival: float) -> float:
+        """Return when a segment arrives that may be lost. If it is not, it reveals an earlier loss."""
+        wire, link = self.wire, self._link
+        lost_s = wire.retransmission_s(link)
+        if not lost_s and self._last_arrival > arrival:
+            again = wire.arrival(link, wire.arrival(self._back, arrival, 0), 0) + wire.retransmission_s(link)
+            self._in_flight = deque((min(at, again), data) for at, data in self._in_flight)
+            self._last_arrival = min(self._last_arrival, again)
+        return arrival + lost_s
 
     def break_off(self) -> None:
         """Send a reset, which the reader sees after all data that was sent before."""

@@ -13,6 +13,7 @@ from __future__ import annotations
 import importlib
 import math
 import typing
+from collections import ChainMap
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
@@ -23,6 +24,7 @@ import msgspec
 import trio
 
 from ha.world import (
+    CLIENTS,
     SIGNALS,
     Authority,
     Credentials,
@@ -48,6 +50,7 @@ from ha.world.sim.host import SimHost
 from ha.world.sim.log_watch import LogWatch
 from ha.world.sim.scheduling import PROCESS, Gate
 from ha.world.sim.streams import reseed
+from ha.world.sim.throttles import SimThrottles
 from ha.world.sim.tls import SimAuthority
 from ha.world.sim.trace import Trace
 from ha.world.sim.wire import Wire
@@ -88,6 +91,7 @@ class SimWorld:
         self.wire = Wire(self.random("wire"), self.trace)
         self.logs: list[LogLine] = []
         self._addresses: dict[str, str] = {}
+        self._clients: dict[str, str] = {}
         self._disks: dict[tuple[str, str], SimDisk] = {}
         self._clocks: dict[str, ClockSkew] = {}
         self._incarnations: dict[tuple[str, str], int] = {}
@@ -95,10 +99,13 @@ class SimWorld:
         self._without_power: dict[str, list[SimHost]] = {}
         self._watchers: list[trio.MemorySendChannel[tuple[str, ProcessExit]]] = []
         self._log_watch = LogWatch()
-        self.disturbances = SimDisturbances(self.wire, self._addresses, self._disks, self.clock, self._trace)
         self._holds: dict[str, Holds] = {}
         self._starts = trio.lowlevel.ParkingLot()
         self._gate = Gate()
+        throttles = SimThrottles(self._gate)
+        self.disturbances = SimDisturbances(
+            self.wire, ChainMap(self._addresses, self._clients), self._disks, self.clock, self._trace, throttles
+        )
         self._last_pid = 100
         self._nursery: trio.Nursery | None = None
 
@@ -182,9 +189,11 @@ class SimWorld:
 
     @asynccontextmanager
     async def client(
-        self, name: str, tls: Mapping[int, Credentials] | None = None, *, is_load: bool = False  # noqa: ARG002  (no client is a node)
+        self, name: str, tls: Mapping[int, Credentials] | None = None, *, is_load: bool = False
     ) -> AsyncIterator[Host]:
         host = self.new_host(name, name)
+        if is_load:
+            self._clients[CLIENTS] = host.address
         host.net.tls = tls or {}
         try:
             yield host

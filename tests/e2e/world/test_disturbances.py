@@ -24,6 +24,7 @@ from ha.world import (
     DiskError,
     DiskFull,
     NotAttestedError,
+    PacketLoss,
     Refuse,
     SlowDisk,
     Stream,
@@ -334,6 +335,26 @@ async def test_bandwidth_is_shared_by_the_connections_of_a_link(world: WorldUnde
     assert await arrives_in(b) == pytest.approx(0.2, abs=0.05)
     assert await arrives_in(b) == pytest.approx(0.3, abs=0.05)
     assert (await world.lift(Bandwidth(THERE, bytes_per_s=5000)))["bytes_held"] == 2500
+
+
+@in_both_worlds
+async def test_lost_data_arrives_whole_and_in_order(world: WorldUnderTest) -> None:
+    a, b = await connect(world)
+    await world.impose(PacketLoss(THERE, share=0.3))
+    for number in range(200):
+        await a.send_all(bytes([number]))
+    assert await receive_exactly(b, 200) == bytes(range(200))
+    assert (await world.lift(PacketLoss(THERE, share=0.3)))["packets_lost"] > 30
+
+
+@in_both_worlds
+async def test_data_waits_for_its_retransmission_until_the_loss_is_lifted(world: WorldUnderTest) -> None:
+    a, b = await connect(world)
+    await world.impose(PacketLoss(THERE, share=0.9999))
+    await a.send_all(b"x")
+    await assert_nothing_arrives(world, b)
+    assert (await world.lift(PacketLoss(THERE, share=0.9999)))["packets_lost"] == 1
+    assert await b.receive_some() == b"x"
 
 
 @in_both_worlds

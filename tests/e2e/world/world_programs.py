@@ -48,6 +48,11 @@ async def blocks_forever(host: Host, config: Nothing) -> None:
     time.sleep(3600)  # noqa: ASYNC251  (blocks the event loop on purpose)
 
 
+async def spins(host: Host, config: Nothing) -> None:
+    while True:
+        await trio.lowlevel.checkpoint()
+
+
 async def done(host: Host, config: Nothing) -> None:
     sys.stdout.write("a line on stdout\n")
 

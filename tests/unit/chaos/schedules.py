@@ -21,6 +21,8 @@ SCHEDULES: dict[str, Fault] = {
         Fault(fault="bridge-partition", target=Target(select="etcd"), at_s=1, for_s=2),
         Fault(fault="delay", target=ONE, latency_s=0.1, jitter_s=0.1, at_s=1, for_s=2),
         Fault(fault="bandwidth", target=ONE, bytes_per_s=1000, at_s=1, for_s=2),
+        Fault(fault="packet-loss", target=ONE, share=0.3, at_s=1, for_s=2),
+        Fault(fault="throttle", target=ETCD, share=0.01, at_s=1, for_s=2),
         Fault(fault="refuse", target=ONE, at_s=1, for_s=2),
         Fault(fault="reset", target=ONE, at_s=1),
         Fault(fault="disk-full", target=ETCD, at_s=1, for_s=2),

@@ -117,7 +117,12 @@ def test_faults_of_disks_and_clocks_disturb_each_victim() -> None:
 @pytest.mark.parametrize("name", [name for name, fields in FAULT_KINDS.items() if "from" in fields.optional])
 def test_a_fault_of_links_needs_nodes_at_both_ends(name: str) -> None:
     """Without an action, the injector records the fault as not attested."""
-    values = {"latency": ("latency_s", 1), "bytes_per_s": ("bytes_per_s", 1)}
+    values = {"latency": ("latency_s", 1), "bytes_per_s": ("bytes_per_s", 1), "share": ("share", 0.1)}
     fields = dict(values[field] for field in FAULT_KINDS[name].required)  # type: ignore[index]
     assert actions(name, ["a"], [], **fields) == []
     assert actions(name, [], ["x"], **fields) == []
+
+
+def test_a_fault_among_the_nodes_of_a_target_hits_each_link_once() -> None:
+    [action] = actions("delay", ["a", "b"], ["a", "b"], latency_s=0.1)
+    assert action.disturbance == Delay((("a", "b"), ("b", "a")), 0.1)

@@ -31,7 +31,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import NoReturn
 
-from ha.world import SIGNALS, NotAttestedError, ProcessExit, ProcessInfo, Signal, external_source
+from ha.world import SIGNALS, NotAttestedError, ProcessExit, ProcessInfo, Signal, Throttle, external_source
 from ha.world.real import tls
 from ha.world.real.host import Log, open_log
 from ha.world.real.lifeline import adopt_orphans, set_process_title
@@ -45,6 +45,7 @@ from ha.world.real.zygote.connection import Connection
 from ha.world.real.zygote.process_table import Node, ProcessTable
 from ha.world.real.zygote.programs import import_module, load_program
 from ha.world.real.zygote.signals import PendingSignal, children, descendants
+from ha.world.real.zygote.throttles import Throttles
 
 _STDERR = 2
 
@@ -94,6 +95,7 @@ class Zygote:
         self._selector.register(self._wakeup, selectors.EVENT_READ, None)
         self._log = Log(_STDERR)
         self._has_forked = False
+        self._throttles = Throttles(self._unpaused, self._shared)
 
     def run(self) -> NoReturn:
         """Serve until the world ends."""
@@ -101,7 +103,7 @@ class Zygote:
         signal.set_wakeup_fd(self._wake.fileno(), warn_on_full_buffer=False)
         try:
             while True:
-                for key, _ in self._selector.select():
+                for key, _ in self._selector.select(self._throttles.enforce()):
                     if key.data is None:
                         self._wakeup.recv(4096)
                     else:
@@ -364,6 +366,7 @@ class Zygote:
         for number in now - before:
             self._shared.reset_counters(number)
         self._active, self._clocks = request.active, request.clocks
+        self._throttles.set_active(request.active)
         waiting: dict[Connection, str] = {}
         for node in nodes:
             for info in node.processes.values():
@@ -371,6 +374,11 @@ class Zygote:
                 connection.send(request)
                 waiting[connection] = f"{node.name}/{info.name}"
         self._disturbances[request.id] = _PendingDisturbances(waiting, request.lifted)
+
+    def _unpaused(self, throttle: Throttle) -> list[int]:
+        processes = self._table.node(throttle.node).processes.values()
+        pids = [info.pid for info in processes if throttle.process in (None, info.name)]
+        return [pid for pid in pids if not self._connections[pid].is_paused]
 
     def _answer_disturbances(self) -> None:
         for request_id, pending in list(self._disturbances.items()):
