@@ -5,11 +5,13 @@ from __future__ import annotations
 import errno
 import socket
 import struct
-from collections.abc import Callable, Iterator
-from contextlib import closing
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import closing, suppress
 from typing import NamedTuple
 
 from ha.world import Address, NotAttestedError
+from ha.world.real.namespaces import frames
 from ha.world.real.namespaces.netlink import DUMP, Netlink
 
 _NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _SOCK_DESTROY = 4, 20, 21
@@ -22,6 +24,9 @@ _REPLY = struct.Struct("BBxx48s16xI")
 _IDENTITY = struct.Struct("!HH16s16s")
 _MAPPED = bytes(10) + b"\xff\xff"
 _FIRST_EPHEMERAL_PORT = 32768
+_RESET_S, _ANSWER_S = 5.0, 0.01
+_FLOWS_AT_ONCE = 100
+"""Their answers fit into the buffer of a socket."""
 
 
 class End(NamedTuple):
@@ -91,12 +96,58 @@ def find_dialled(source: Table, target: Table, is_of_target: Callable[[str], boo
             yield end, other
 
 
-def destroy(end: End) -> None:
-    """Abort a socket, unless it is gone. Raises `NotAttestedError` if the kernel cannot."""
+def abort(ends: Collection[End], device: str) -> None:
+    """Break these sockets, unless they are gone. Their packets leave by `device`. Raises `NotAttestedError`."""
     try:
-        with closing(Netlink(_NETLINK_SOCK_DIAG)) as netlink:
-            netlink.request(_SOCK_DESTROY, _REQUEST.pack(end.family, socket.IPPROTO_TCP, _STATES, end.identity))
+        _destroy(ends)
     except OSError as error:
-        if error.errno not in (errno.ENOENT, errno.ESTALE):
-            reason = f"cannot reset connections ({error.strerror}): it needs a kernel with CONFIG_INET_DIAG_DESTROY"
-            raise NotAttestedError(reason) from error
+        if error.errno != errno.EOPNOTSUPP:
+            raise NotAttestedError(f"cannot reset connections: {error.strerror}") from error
+        _send_resets(ends, device)
+
+
+def _destroy(ends: Collection[End]) -> None:
+    """Needs a kernel with CONFIG_INET_DIAG_DESTROY."""
+    with closing(Netlink(_NETLINK_SOCK_DIAG)) as netlink:
+        for end in ends:
+            try:
+                netlink.request(_SOCK_DESTROY, _REQUEST.pack(end.family, socket.IPPROTO_TCP, _STATES, end.identity))
+            except OSError as error:
+                if error.errno not in (errno.ENOENT, errno.ESTALE):
+                    raise
+
+
+def _send_resets(ends: Collection[End], device: str) -> None:
+    """Send each socket a RST in the name of its peer.
+
+    A RST needs the exact sequence number. A socket reveals it in its answer to a SYN, even while idle (RFC 5961).
+    """
+    deadline = time.monotonic() + _RESET_S
+    with (
+        socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, 0) as tap,
+        socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw,
+    ):
+
+        def send(flow: bytes, flags: int, sequence: int = 0) -> None:
+            addresses, ports = flow[4:8] + flow[:4], flow[10:] + flow[8:10]
+            raw.sendto(frames.tcp_packet(addresses, ports, flags, sequence=sequence), (socket.inet_ntoa(flow[:4]), 0))
+
+        tap.bind((device, frames.ETH_P_ALL))
+        tap.settimeout(_ANSWER_S)
+        while flows := {_pack(*addresses) for addresses, end in read_table().ends.items() if end in ends}:
+            if time.monotonic() > deadline:
+                raise NotAttestedError(f"{len(flows)} connections were still open {_RESET_S:g} s after their reset")
+            for flow in sorted(flows)[:_FLOWS_AT_ONCE]:
+                send(flow, frames.SYN)
+            retry_at = time.monotonic() + _ANSWER_S
+            with suppress(TimeoutError):
+                while time.monotonic() < retry_at:
+                    packet = tap.recv(80)
+                    segment = packet[4 * (packet[0] & 15) :]
+                    if (flow := packet[12:20] + segment[:4]) in flows and packet[9] == socket.IPPROTO_TCP:
+                        send(flow, frames.RST, int.from_bytes(segment[8:12], "big"))
+
+
+def _pack(local: Address, remote: Address) -> bytes:
+    """The addresses and ports of a socket, as its outgoing packets have them."""
+    return socket.inet_aton(local.ip) + socket.inet_aton(remote.ip) + struct.pack("!HH", local.port, remote.port)

@@ -23,7 +23,7 @@ import errno
 import os
 import socket
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
@@ -56,7 +56,7 @@ class _Node:
 
 
 class Fabric:
-    """Builds and changes the network. Call `unshare_namespaces` or `enter_namespaces` first.
+    """Builds and changes the network. Call `enter_namespaces` first.
 
     A step that the machine refuses raises `NamespacesRefusedError`, an unknown node LookupError, and a dead switch
     `SwitchError`. The network ends with the process.
@@ -73,6 +73,8 @@ class Fabric:
         self._netlink = Netlink()
         with step("create a bridge", module="bridge"):
             self._netlink.add_bridge(_BRIDGE, "bridge")
+            with suppress(FileNotFoundError):  # br_netfilter, where it is loaded, would inspect every frame
+                Path("/proc/sys/net/bridge/bridge-nf-call-iptables").write_text("0", encoding="ascii")
         with step("create a veth device", module="veth"):
             self._netlink.add_port(_BRIDGE, _DETOUR, "detour", veth_peer(_INLET, "inlet"), floods=True)
             self._netlink.send_single_packets(_DETOUR)
@@ -123,13 +125,17 @@ class Fabric:
 
         Raises OSError (ENETDOWN) if the node is off.
         """
-        with self._inside(self._find_on(node)):
+        with self.inside(node):
             return socket.socket(socket.AF_INET, kind)
+
+    def inside(self, node: str) -> AbstractContextManager[None]:
+        """Use the network stack of a node within a block. Raises OSError (ENETDOWN) if the node is off."""
+        return self._inside(self._find_on(node))
 
     def power_off(self, node: str) -> None:
         """Silence a node, unless it is off. Kill its processes afterwards: their FIN and RST no longer leave.
 
-        Peers get no answer. When their ARP entry has expired, after 20 to 55 s, they get EHOSTUNREACH.
+        Peers get no answer. When their ARP entry has expired, within about a minute, they get EHOSTUNREACH.
         """
         own = self._find(node)
         if not own.is_on:
@@ -181,10 +187,9 @@ class Fabric:
         the kernel cannot do it.
         """
         found = self._find_connections(set(links))
-        for ends in found:
-            for node, end in ends:
-                with self._inside(self._nodes[node]):
-                    connections.destroy(end)
+        for node in sorted({node for ends in found for node, _ in ends}):
+            with self._inside(self._nodes[node]):
+                connections.abort({end for ends in found for owner, end in ends if owner == node}, DEVICE)
         return len(found)
 
     def _find_connections(self, links: set[Link]) -> list[list[tuple[str, connections.End]]]:

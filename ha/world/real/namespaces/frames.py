@@ -9,7 +9,8 @@ _VNET_BYTES = 10
 DESTINATION, SOURCE, _TYPE = slice(10, 16), slice(16, 22), slice(22, 24)
 _IP = 24
 _ARP, _IPV4 = b"\x08\x06", b"\x08\x00"
-_SYN, _RST, _ACK = 2, 4, 16
+ETH_P_ALL = 3
+SYN, RST, ACK = 2, 4, 16
 _PORT_UNREACHABLE = b"\x03\x03"
 
 
@@ -36,15 +37,24 @@ def refusal(frame: bytes) -> bytes | None:
     addresses = frame[_IP + 16 : _IP + 20] + frame[_IP + 12 : _IP + 16]
     if protocol == socket.IPPROTO_UDP:
         quoted = frame[_IP : len(frame) - len(segment) + 8]
-        protocol, reply = socket.IPPROTO_ICMP, _with_checksum(_PORT_UNREACHABLE + bytes(6) + quoted, 2)
-    elif protocol == socket.IPPROTO_TCP and len(segment) >= 20 and segment[13] & (_SYN | _RST | _ACK) == _SYN:
-        source, destination, sequence = struct.unpack_from("!HHI", segment)
-        header = struct.pack("!HHIIBB6x", destination, source, 0, (sequence + 1) % 2**32, 5 << 4, _RST | _ACK)
-        reply = _with_checksum(header, 16, addresses + struct.pack("!HH", protocol, len(header)))
+        reply = _ip_packet(socket.IPPROTO_ICMP, addresses, _with_checksum(_PORT_UNREACHABLE + bytes(6) + quoted, 2))
+    elif protocol == socket.IPPROTO_TCP and len(segment) >= 20 and segment[13] & (SYN | RST | ACK) == SYN:
+        (sequence,) = struct.unpack_from("!I", segment, 4)
+        reply = tcp_packet(addresses, segment[2:4] + segment[:2], RST | ACK, acknowledged=(sequence + 1) % 2**32)
     else:
         return None
-    ip = _with_checksum(struct.pack("!BxH4xBB2x", 0x45, 20 + len(reply), 64, protocol) + addresses, 10)
-    return bytes(_VNET_BYTES) + frame[SOURCE] + frame[DESTINATION] + _IPV4 + ip + reply
+    return bytes(_VNET_BYTES) + frame[SOURCE] + frame[DESTINATION] + _IPV4 + reply
+
+
+def tcp_packet(addresses: bytes, ports: bytes, flags: int, *, sequence: int = 0, acknowledged: int = 0) -> bytes:
+    """An IP packet with an empty segment. `addresses` and `ports` are packed, with the source first."""
+    header = ports + struct.pack("!IIBB6x", sequence, acknowledged, 5 << 4, flags)
+    pseudo_header = addresses + struct.pack("!HH", socket.IPPROTO_TCP, len(header))
+    return _ip_packet(socket.IPPROTO_TCP, addresses, _with_checksum(header, 16, pseudo_header))
+
+
+def _ip_packet(protocol: int, addresses: bytes, payload: bytes) -> bytes:
+    return _with_checksum(struct.pack("!BxH4xBB2x", 0x45, 20 + len(payload), 64, protocol) + addresses, 10) + payload
 
 
 def _transport(frame: bytes) -> tuple[int | None, bytes]:

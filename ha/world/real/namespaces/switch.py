@@ -26,7 +26,7 @@ from typing import Any, NamedTuple, NoReturn
 
 from ha.world.disturbances import LinkDisturbance
 from ha.world.real.namespaces import syscalls
-from ha.world.real.namespaces.frames import DESTINATION, SOURCE
+from ha.world.real.namespaces.frames import DESTINATION, ETH_P_ALL, SOURCE
 from ha.world.real.namespaces.links import Effects, Links
 from ha.world.real.namespaces.netlink import Netlink
 from ha.world.real.namespaces.refusals import NamespacesRefusedError, step
@@ -36,7 +36,7 @@ _SLOT_BYTES, _BLOCK_BYTES = 2048, 1 << 16
 _SLOT = struct.Struct("IIIHHII")
 """``struct tpacket2_hdr``: status, length, captured length, offsets of the frame and the packet, seconds, ns."""
 _SOL_PACKET, _PACKET_RX_RING, _PACKET_STATISTICS, _PACKET_VERSION, _PACKET_VNET_HDR = 263, 5, 6, 10, 15
-_TPACKET_V2, _TP_STATUS_USER, _ETH_P_ALL = 1, 1, 3
+_TPACKET_V2, _TP_STATUS_USER = 1, 1
 _BATCH_FRAMES = 32
 _ANSWER_S = 10.0
 
@@ -156,7 +156,7 @@ class _Forwarder:
         self._socket.setsockopt(_SOL_PACKET, _PACKET_RX_RING, ring)
         self._ring, self._slot = mmap.mmap(self._socket.fileno(), size), 0
         self._words = memoryview(self._ring).cast("I")
-        self._socket.bind((inlet, _ETH_P_ALL))
+        self._socket.bind((inlet, ETH_P_ALL))
         self._links = Links(self._deliver, seed)
         self._names: dict[bytes, str] = {}
         self._ports: dict[str, Port] = {}

@@ -23,28 +23,20 @@ _CAPABILITY_VERSION = 0x20080522
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def unshare_namespaces() -> None:
-    """Enter new user, mount and network namespaces. Raises `NamespacesRefusedError`.
-
-    Call it before any thread starts. This process keeps its user id and its pid, and gets all capabilities over the new
-    namespaces. Its forks keep them; programs that an ordinary user executes do not (see `limit_capabilities`).
-    Its children are in a new PID namespace. When the first of them ends, the kernel kills all others.
-    """
-    _enter_user_namespace()
-    for name, kind in (("mount", MOUNT), ("network", NET), ("PID", PID)):
-        with step(f"create a {name} namespace"):
-            unshare(kind)
-
-
 def enter_namespaces() -> None:
-    """Call `unshare_namespaces`, and continue as process 1 of the PID namespace, with a ``/proc`` that shows it.
+    """Continue as process 1 of new user, mount, PID and network namespaces. Raises `NamespacesRefusedError`.
 
-    It forks and returns only in the child. The caller closes its descriptors above 2, waits, and exits like the child.
+    Call it before any thread starts. It forks and returns only in the child, which has its own ``/proc``, the same user
+    id and all capabilities over the new namespaces. Its forks keep them; programs that an ordinary user executes do
+    not (see `limit_capabilities`). The caller closes its descriptors above 2, waits, and exits like the child.
     When either of the two dies, the kernel kills every process inside.
 
     Process 1 inherits all orphans, and receives only the signals that it handles, and SIGKILL from outside.
     """
-    unshare_namespaces()
+    _enter_user_namespace()
+    for name, kind in (("network", NET), ("PID", PID)):
+        with step(f"create a {name} namespace"):
+            unshare(kind)
     with step("start a process in the PID namespace"):
         parent = linux.pidfd_open(os.getpid())
         child = os.fork()
@@ -56,8 +48,9 @@ def enter_namespaces() -> None:
     if poll.poll(0):  # it died before the line above
         os._exit(1)
     os.close(parent)
+    with step("create a mount namespace"):
+        unshare(MOUNT)  # only now, because the parent is not in the new /proc and needs the old one
     with step("mount /proc"):
-        unshare(MOUNT)  # the parent is not in the new /proc, so it keeps the old one
         _call("mount", None, b"/", None, ctypes.c_ulong(_MS_REC | _MS_SLAVE), None)
         _call("mount", b"proc", b"/proc", b"proc", ctypes.c_ulong(_MS_NOSUID_NODEV_NOEXEC), None)
 

@@ -1,0 +1,33 @@
+"""The advice for machines that refuse namespaces, from their settings."""
+
+from __future__ import annotations
+
+import errno
+from pathlib import Path
+
+import pytest
+
+from ha.world.real.namespaces.refusals import advise
+
+APPARMOR = "proc/sys/kernel/apparmor_restrict_unprivileged_userns"
+
+
+@pytest.mark.parametrize(
+    ("code", "files", "advised", "not_advised"),
+    [
+        (errno.EPERM, {APPARMOR: "1"}, "kernel.apparmor_restrict_unprivileged_userns=0", "container"),
+        (errno.EPERM, {APPARMOR: "0", ".dockerenv": ""}, "--security-opt systempaths=unconfined", "sysctl"),
+        (errno.EPERM, {"proc/sys/kernel/unprivileged_userns_clone": "0"}, "userns_clone=1", "apparmor"),
+        (errno.ENOSPC, {"proc/sys/user/max_user_namespaces": "0"}, "user.max_user_namespaces=", "max_net"),
+        (errno.EOPNOTSUPP, {APPARMOR: "1"}, "modprobe veth", "apparmor"),
+    ],
+)
+def test_advice_names_the_obstacle(
+    code: int, files: dict[str, str], advised: str, not_advised: str, tmp_path: Path
+) -> None:
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    advice = advise(code, "veth", tmp_path)
+    assert advised in advice
+    assert not_advised not in advice
