@@ -53,6 +53,7 @@ nav:
       - Planted bugs: reference/mutants.md
   - Explanation:
       - The two worlds: explanation/worlds.md
+      - The network: explanation/network.md
       - Questions of operators: explanation/questions.md
       - Benchmarks: explanation/benchmarks.md
       - The store benchmark: explanation/store-throughput.md

@@ -36,6 +36,7 @@ RUNS: dict[str, dict[str, object]] = {
     "failover": {"rounds": 5},
     "load-balancer": {"rounds": 3},
     "memory": {"rounds": 1},
+    "network": {},
     "scale": {"cases": [{"nodes": 100, "pods": 1000}]},
     "simulation": {"rounds": 3},
     "mutants": {"rounds": 1, "shrink": "5s", "mutants": sorted(get_args(MutantName))[::13]},

@@ -29,6 +29,8 @@ METHODS = {
     "api": "The processor time is that of the API server alone, without the store.",
     "load-balancer": "Both load balancers get the same clients and backends. The processor time is that of the load "
     "balancer alone.",
+    "network": "Client and server do nothing but exchange small messages over TCP, so real programs lose less. The "
+    "receiver measures delay and loss, with UDP. [The network](network.md) describes the design.",
     "scale": "The kubelets are those of any run, but their containers do nothing.",
 }
 """What a reader needs to know about each benchmark of the catalogue, in the order of the page."""

@@ -30,6 +30,7 @@ MeasureName: TypeAlias = Literal[
     "load-balancer",
     "memory",
     "mutants",
+    "network",
     "scale",
     "simulation-speed",
     "store-throughput",

@@ -17,6 +17,7 @@ from ha.spec.benchmarks import (
     StoreThroughput,
 )
 from ha.spec.comparison import Comparison
+from ha.spec.network_benchmark import NetworkBenchmark
 
 MEASURES: dict[MeasureName, type[Benchmark]] = {
     "api": Api,
@@ -27,6 +28,7 @@ MEASURES: dict[MeasureName, type[Benchmark]] = {
     "load-balancer": LoadBalancing,
     "memory": Memory,
     "mutants": Mutants,
+    "network": NetworkBenchmark,
     "scale": Scale,
     "simulation-speed": SimulationSpeed,
     "store-throughput": StoreThroughput,
