@@ -24,7 +24,7 @@ class NetworkBenchmark(Benchmark, frozen=True, forbid_unknown_fields=True, kw_on
     ] = field(default_factory=lambda: [1])
     duration_s: Annotated[
         Period, Meta(description="Duration of each load on each network, and of the delay, in each round.")
-    ] = field(name="duration", defaule=1.0)
+    ] = field(name="duration", default=1.0)
     delay_s: Annotated[Period, Meta(description="The delay to inject.")] = field(name="delay", default=0.01)
     loss: Annotated[float, Meta(gt=0, le=1, description="The share of packets to drop.")] = 0.1
     packets: Annotated[int, Meta(ge=100, le=10_000_000, description="Packets to send under loss, in each round.")] = (
