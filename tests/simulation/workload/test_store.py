@@ -28,7 +28,7 @@ def run(directory: Path, *, seed: int) -> Observed:
         faults=[],
     )
 
-    def world(*, nodes: list[str], directory: Path, seed: int):
+    def world(*, nodes: list[str], directory: Path, seed: int, network: str):
         return open_world(nodes=nodes, seed=seed)
 
     async def main() -> Observed:

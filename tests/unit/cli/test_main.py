@@ -73,7 +73,7 @@ def test_run_directory_that_is_a_file_is_rejected(tmp_path: Path, capsys: pytest
 def test_lost_world_is_inconclusive(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    def lost(**_arguments: object) -> None:
+    def lost(_programs: object, **_arguments: object) -> None:
         raise WorldLostError("the zygote died")
 
     monkeypatch.setattr(worlds, "real", lost)
