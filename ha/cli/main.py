@@ -91,6 +91,11 @@ def _run(arguments: argparse.Namespace) -> int:
 
 
 def _report_crash(error: Exception) -> int:
+    from ha.world.real.namespaces.refusals import NamespacesRefusedError  # noqa: PLC0415  (imports trio)
+
+    if isinstance(error, NamespacesRefusedError):
+        print(f"ha: the cluster needs a network namespace per node, and {error}", file=sys.stderr)
+        return errors.BAD_INPUT
     found = _machine_errors(error)
     if any(isinstance(one, BrokenPipeError) for one in found) and _is_reader_gone():
         return errors.READER_GONE

@@ -56,6 +56,7 @@ class ManualFaults:
         """When a fault was last injected or undone, on trio's clock."""
         self.injected_at = -inf
         """When a fault was last injected, on trio's clock."""
+        self.world = running.supervisor.world
         self._running = running
         self._host = host
         self._now_s = now_s

@@ -281,6 +281,8 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     memory_total_bytes: int
     versions: dict[str, str]
     machine: Machine
+    network: str | None = None
+    """``loopback`` or ``namespaces``. None in a simulation, and in results of releases that had only loopback."""
     mutant: str | None = None
     """The bug that was planted."""
     trace_digest: str | None = None

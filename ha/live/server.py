@@ -273,6 +273,8 @@ class Server:
         if self._net is not None and process is not None and process in METRICS:
             client = Client(self._net, Address(node.address, METRICS[process]))
             metrics = await _metrics(client) if "metrics" in query else ""
+        if self._faults is not None:  # for the commands that the user copies
+            node = msgspec.structs.replace(node, address=self._faults.world.outside(node.address))
         html = view.panel(
             self._topology, self._seen, node, component, log=log, metrics=metrics, controls=self._faults is not None
         )

@@ -407,6 +407,7 @@ def _environment(result: Result) -> Markup:
         ("duration", text.seconds(result.duration_s)),
         ("ready in", text.seconds(result.ready_s)),
         ("world", result.world),
+        *([("network", result.network)] if result.network else []),
         ("etcd", result.engine),
         *([("load balancer", text.load_balancer(result))] if has_balancer else []),
         ("seed", str(result.seed)),

@@ -239,7 +239,9 @@ def world(result: Result) -> str:
     if result.wall_s is None:
         versions = result.versions
         programs = [f"{engine.title} {versions[name]}" for name, engine in REAL_ENGINES.items() if name in versions]
-        return " · ".join([f"{result.world} world", *programs])
+        return " · ".join(
+            [f"{result.world} world", *(["namespaces"] if result.network == "namespaces" else []), *programs]
+        )
     return f"simulated world, {seconds(result.duration_s)} of virtual time in {seconds(result.wall_s)}"
 
 
