@@ -37,6 +37,7 @@ nav:
       - Use etcdctl on a cluster: how-to/etcdctl.md
       - Monitor a cluster: how-to/metrics.md
       - Run the real etcd and HAProxy: how-to/real-programs.md
+      - Give every node its own network: how-to/network.md
       - Repeat a run exactly: how-to/simulate.md
       - Compare topologies: how-to/compare.md
       - Search for bugs: how-to/fuzz.md

@@ -24,6 +24,7 @@ from ha.spec.load import load_topology
 from ha.system import NotReadyError
 from ha.world.real import daemon
 from ha.world.real.external_programs import locate_programs
+from ha.world.real.namespaces.refusals import NamespacesRefusedError
 from ha.world.real.zygote.process import ZygoteProcess
 
 
@@ -71,7 +72,7 @@ def _keep(shape: Topology, cluster: LocalCluster) -> int:
     )
     try:
         run_interruptible(work)
-    except NotReadyError as error:
+    except (NotReadyError, NamespacesRefusedError) as error:
         print(error)
         return 1
     except InterruptedByUserError:

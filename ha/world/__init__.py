@@ -2,7 +2,7 @@
 
 Every component of the cluster is an ``async def serve(host, config, *, task_status)``. It reaches the machine only
 through its `Host`; time is trio's clock. To end with an exit code, it raises SystemExit. So the same component runs as
-an OS process on loopback (`ha.world.real`) and as tasks in virtual time (`ha.world.sim`). Neither the component nor the
+an OS process (`ha.world.real`) and as tasks in virtual time (`ha.world.sim`). Neither the component nor the
 code that wires clusters depends on which.
 
 There are two interfaces:
@@ -407,7 +407,8 @@ class World(Protocol):
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         """Signal one process of a node, or all of them at once, and wait until the effect was observed.
 
-        `resume` skips the processes that a hold keeps paused.
+        `resume` skips the processes that a hold keeps paused. On a network of namespaces, a node whose processes were
+        all killed or terminated at once is silent until it boots.
 
         Raises LookupError when no such process is running. Raises NotAttestedError when there was no effect within
         ten seconds (in a simulation: one second).

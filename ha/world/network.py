@@ -75,7 +75,7 @@ class Network(Dialler, Protocol):
     async def serve_datagrams(self, port: int, respond: Callable[[bytes], bytes]) -> None:
         """Respond to UDP requests until cancelled. An empty response is not sent. Raises OSError if the port is taken.
 
-        Only external programs send datagrams, so a simulation receives none. Network faults do not affect them.
+        Only external programs send datagrams, so a simulation receives none. On loopback, no fault affects them.
         """
         ...
 

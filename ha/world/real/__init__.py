@@ -1,8 +1,9 @@
-"""The real world: operating system processes, loopback sockets, fdatasync. `open_world` opens it.
+"""The real world: operating system processes, sockets, fdatasync. `open_world` opens it.
 
 * `world`, `host`: the two interfaces of `ha.world`
 * `zygote`: starts, signals and reaps the processes
 * `network`, `sockets`, `socket_copy`: connections
+* `namespaces`: a network stack for every node, instead of loopback
 * `tls`, `authority`: encrypted connections, and their certificates
 * `routes`, `routed_stream`: connections while their links are disturbed
 * `socket_owners`: the nodes of external programs that dial

@@ -249,6 +249,7 @@ class NamespacesWorld(RealWorld):
         super().__init__(process, subnet, setup)
         self._sockets = InsideSockets(self._zygote)
         self._links = LinkDisturbances(self._zygote, setup.nodes)
+        self._forwarder = Forwarder(self._zygote, self._sockets)
         self._forwarding = trio.CancelScope()
 
     @property
@@ -259,7 +260,7 @@ class NamespacesWorld(RealWorld):
         return outside(ip) if ip.startswith(inside(f"{self._subnet.prefix}.")) else ip
 
     def _client_network(self, address: str, tls: Mapping[int, Credentials] | None, node: str) -> LoopbackNetwork:
-        return ClientNetwork(address, self._sockets, node, tls)
+        return ClientNetwork(address, self._sockets, node, tls, self._forwarder.catch_up)
 
     async def impose(self, disturbance: Disturbance) -> Evidence:
         if isinstance(disturbance, LinkDisturbance):
@@ -282,7 +283,7 @@ class NamespacesWorld(RealWorld):
         fd = open_log(self._directory, "world", "forwarder")
         try:
             with self._forwarding:
-                await Forwarder(self._zygote, self._sockets, Log(fd)).run()
+                await self._forwarder.run(Log(fd))
         except* WorldLostError:
             pass  # `watch` reports it
         finally:

@@ -7,8 +7,10 @@ Prints ``ready`` when the world is open, and then a line per round.
 
 from __future__ import annotations
 
+import os
 import sys
 from pathlib import Path
+from typing import Literal
 
 import orjson
 import trio
@@ -19,13 +21,21 @@ PROGRAMS = Path(__file__).parent
 NODES = ["alpha", "beta", "gamma"]
 
 
-async def main(directory: Path) -> None:
-    async with open_world(nodes=NODES, directory=directory, preload=["world_programs"], path=[str(PROGRAMS)]) as world:
+async def main(directory: Path, network: Literal["loopback", "namespaces"]) -> None:
+    async with open_world(
+        nodes=NODES, directory=directory, preload=["world_programs"], path=[str(PROGRAMS)], network=network
+    ) as world:
         print("ready", flush=True)
         programs = {name: f"world_programs:{name}" for name in ("ignores_cancellation", "blocks_forever", "idle")}
         config = orjson.dumps({"start": programs})
         for node in NODES:
             await world.boot(node, "kubelet", "world_programs:small_kubelet", config)
+        if network == "namespaces":
+            await world.boot(
+                "alpha", "daemon", "namespace_programs:daemonises", orjson.dumps({"env": dict(os.environ)})
+            )
+            while "daemon\n" not in await trio.Path(directory, "logs/alpha/daemon.log").read_text():
+                await trio.sleep(0.01)
         await world.signal("beta", "pause")
         while True:
             await world.signal("gamma", "kill")
@@ -34,4 +44,4 @@ async def main(directory: Path) -> None:
 
 
 if __name__ == "__main__":
-    trio.run(main, Path(sys.argv[1]))
+    trio.run(main, Path(sys.argv[1]), sys.argv[2])

@@ -16,6 +16,8 @@ from pathlib import Path
 import pytest
 import trio
 
+from tests.e2e.world.in_fabric import require_namespaces
+
 SUPERVISOR = Path(__file__).with_name("supervise.py")
 MARK = "HA_TEST_RUN"
 
@@ -23,12 +25,12 @@ pytestmark = pytest.mark.e2e
 
 
 @contextmanager
-def supervisor(directory: Path) -> Iterator[tuple[subprocess.Popen, str]]:
+def supervisor(directory: Path, network: str = "loopback") -> Iterator[tuple[subprocess.Popen, str]]:
     """Start a supervisor. Yields it, and the marker in the environment of all processes of its run."""
     mark = f"{MARK}={uuid.uuid4()}"
     environment = os.environ | dict([mark.split("=")])
     with subprocess.Popen(
-        [sys.executable, str(SUPERVISOR), str(directory)], stdout=subprocess.PIPE, env=environment
+        [sys.executable, str(SUPERVISOR), str(directory), network], stdout=subprocess.PIPE, env=environment
     ) as process:
         try:
             yield process, mark
@@ -82,6 +84,19 @@ async def test_no_process_survives_a_supervisor_killed_among_running_and_paused_
     if rounds:  # by then the supervisor, the zygote and at least a process on each node
         assert len(before) >= 5, before
         assert any(process.endswith(" T") for process in before), before
+
+
+@pytest.mark.parametrize("moment", ["forked", "enclosed", "running"])
+async def test_no_process_or_daemon_survives_a_supervisor_of_namespaces(tmp_path: Path, moment: str) -> None:
+    require_namespaces()
+    with supervisor(tmp_path, "namespaces") as (process, mark):
+        assert process.stdout is not None
+        if moment == "running":
+            assert (process.stdout.readline(), process.stdout.readline()) == (b"ready\n", b"round\n")
+        while len(alive(mark)) < (2 if moment == "forked" else 3):
+            await trio.sleep(0.001)
+        process.kill()
+        await assert_gone_within(mark, 2)
 
 
 async def test_no_process_survives_a_supervisor_killed_while_stopped(tmp_path: Path) -> None:

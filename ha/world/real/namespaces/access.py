@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import socket
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from typing import Any
 
 import trio
 
-from ha.world import Address, Credentials
+from ha.world import Address, Credentials, Listener
 from ha.world.real.network import LoopbackNetwork
 from ha.world.real.sockets import SocketStream
 from ha.world.real.zygote.client import ZygoteClient
@@ -80,9 +81,22 @@ class InsideSockets:
 class ClientNetwork(LoopbackNetwork):
     """The network of a client in the supervisor: it dials from a node, and listens on the loopback of the machine."""
 
-    def __init__(self, address: str, sockets: InsideSockets, node: str, tls: Mapping[int, Credentials] | None) -> None:
+    def __init__(
+        self,
+        address: str,
+        sockets: InsideSockets,
+        node: str,
+        tls: Mapping[int, Credentials] | None,
+        publish: Callable[[], Awaitable[None]],
+    ) -> None:
+        """`publish` opens the ports of the nodes on loopback."""
         super().__init__(address, tls=tls)
-        self._sockets, self._node = sockets, node
+        self._sockets, self._node, self._publish = sockets, node, publish
+
+    async def listen(self, port: int, **options: Any) -> Listener:  # noqa: ANN401  (passed on)
+        """A client that listens serves programs of the machine, as ``ha up`` does. They also dial the nodes."""
+        await self._publish()
+        return await super().listen(port, **options)
 
     async def _connect(self, address: Address) -> SocketStream:
         if address.ip.startswith("127."):

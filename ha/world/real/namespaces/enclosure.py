@@ -128,7 +128,7 @@ class Enclosure:
         ports: dict[tuple[Address, bool], str] = {}
         for node, own in self._nodes.items():
             if self.fabric.is_on(node):
-                with self.fabric._inside(self.fabric._find_on(node)):  # noqa: SLF001  (within the package)
+                with self.fabric.inside(node):
                     listeners = list(list_listeners())
                 for (ip, port), is_udp in listeners:
                     bound = IPv4Address(own if IPv4Address(ip).is_unspecified else ip)

@@ -25,7 +25,8 @@ from ha.world.real.sockets import SocketStream
 from ha.world.real.zygote.client import ZygoteClient
 from ha.world.real.zygote.protocol import OBSERVERS, ListPorts, Port
 
-_POLL_S = 0.1
+_POLL_S, _FREQUENT_POLL_S = 1.0, 0.2
+"""A poll takes about 0.5 ms per node."""
 _RETRY_S = 1.0
 _CONNECT_S = 3.0
 _CLOSE_S = 30.0
@@ -35,33 +36,64 @@ _DATAGRAM_BYTES_MAX = 65535
 
 
 class Forwarder:
-    def __init__(self, zygote: ZygoteClient, sockets: InsideSockets, log: Callable[..., None]) -> None:
-        self._zygote, self._sockets, self._log = zygote, sockets, log
+    def __init__(self, zygote: ZygoteClient, sockets: InsideSockets) -> None:
+        self._zygote, self._sockets = zygote, sockets
         self._published: dict[Port, trio.CancelScope] = {}
+        self._period_s = _POLL_S
+        self._pause = trio.CancelScope()
+        self._next_poll = trio.Event()
 
-    async def run(self) -> NoReturn:
+    async def catch_up(self) -> None:
+        """Publish what listens now, and poll frequently from now on."""
+        self._period_s = _FREQUENT_POLL_S
+        self._pause.cancel()
+        await self._next_poll.wait()
+
+    async def run(self, log: Callable[..., None]) -> NoReturn:
         """Forward until cancelled. Raises WorldLostError, or OSError if the kernel cannot list sockets."""
         async with trio.open_nursery() as nursery:
             while True:
+                polled, self._next_poll, self._pause = self._next_poll, trio.Event(), trio.CancelScope()
                 ports = set((await self._zygote.request_network(ListPorts(0))).ports)
                 for port in self._published.keys() - ports:
                     self._published.pop(port).cancel()
                 await trio.lowlevel.checkpoint()  # a new port may have the address of one that is closing
                 for port in ports - self._published.keys():
                     self._published[port] = trio.CancelScope()
-                    nursery.start_soon(self._publish, port, self._published[port], nursery)
-                await trio.sleep(_POLL_S)
+                    await nursery.start(self._publish, port, self._published[port], nursery, log)
+                polled.set()
+                with self._pause:
+                    await trio.sleep(self._period_s)
 
-    async def _publish(self, port: Port, scope: trio.CancelScope, connections: trio.Nursery) -> None:
-        """Keep a port open outside. Its `connections` outlive it."""
+    async def _publish(
+        self,
+        port: Port,
+        scope: trio.CancelScope,
+        connections: trio.Nursery,
+        log: Callable[..., None],
+        *,
+        task_status: trio.TaskStatus[None],
+    ) -> None:
+        """Keep a port open outside. It has started after the first try. Its `connections` outlive it."""
+
+        def started() -> None:
+            nonlocal task_status
+            task_status.started()
+            task_status = trio.TASK_STATUS_IGNORED
+
         reported = None
         with scope:
             while True:
                 try:
-                    await (self._serve_datagrams(port) if port.is_udp else self._accept(port, connections))
+                    await (
+                        self._serve_datagrams(port, started)
+                        if port.is_udp
+                        else self._accept(port, started, connections)
+                    )
                 except OSError as error:
+                    started()
                     if error.errno != reported:
-                        self._log("cannot publish a port", address=port.address, error=str(error))
+                        log("cannot publish a port", address=port.address, error=str(error))
                     reported = error.errno
                 await trio.sleep(_RETRY_S)
 
@@ -75,9 +107,10 @@ class Forwarder:
             sock = await self._sockets.take(port.dial_from, batch=1)
         return await connect(sock, port.address)
 
-    async def _accept(self, port: Port, connections: trio.Nursery) -> NoReturn:
+    async def _accept(self, port: Port, started: Callable[[], None], connections: trio.Nursery) -> NoReturn:
         net = LoopbackNetwork(outside(port.address.ip))
         async with await net.listen(port.address.port) as listener:
+            started()
             while True:
                 connections.start_soon(self._relay, net, await listener.accept(), port)
 
@@ -100,7 +133,7 @@ class Forwarder:
                 await copy(server, client)
                 nursery.cancel_scope.deadline = trio.current_time() + _CLOSE_S
 
-    async def _serve_datagrams(self, port: Port) -> NoReturn:
+    async def _serve_datagrams(self, port: Port, started: Callable[[], None]) -> NoReturn:
         sessions: dict[Address, trio.socket.SocketType] = {}
 
         async def respond(sender: Address) -> None:
@@ -112,6 +145,7 @@ class Forwarder:
 
         with trio.socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
             await sock.bind((outside(port.address.ip), actual_port(port.address.port)))
+            started()
             async with trio.open_nursery() as nursery:
                 while True:
                     with suppress(OSError):  # the datagram is lost, which its sender must expect

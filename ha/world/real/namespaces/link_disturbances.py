@@ -75,4 +75,4 @@ def attest(frames: protocol.Frames) -> Evidence:
     if totals.keys() <= {"passed"}:
         raise NotAttestedError("undone, but no frame was disturbed meanwhile, so there is no evidence")
     by_link = {f"{source} → {target}": counts for (source, target), counts in sorted(frames.links)}
-    return {**{f"frames_{outcome}": count for outcome, count in sorted(totals.items())}, "frames": by_link}
+    return {**{f"frames_{outcome}": count for outcome, count in sorted(totals.items())}, "affected": by_link}
