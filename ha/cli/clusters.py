@@ -28,38 +28,39 @@ from ha.cli.local_clusters import (
     local_clusters,
 )
 from ha.cli.repeat import command
+from ha.cli.topology_options import topology_options
 from ha.cluster.cluster_state import ClusterState
 from ha.report.progress import StepProgress
 from ha.report.text import plural
-from ha.spec.catalogue import resolve
+from ha.spec import Topology
 from ha.spec.load import load_topology
 from ha.world.real import daemon
 from ha.world.real.external_programs import locate_programs
+from ha.world.real.namespaces.probe import probe
+from ha.world.real.namespaces.refusals import NamespacesRefusedError
 
-_UP_LIMIT_S = 90.0
+_UP_LIMIT_S = 210.0
+"""Longer than the keeper waits for any cluster."""
 _DOWN_GRACE_S = 10.0
 _POLL_S = 0.05
 
 
 def up(arguments: argparse.Namespace) -> int:
-    shape = load_topology(
-        arguments.file,
-        engine=arguments.engine,
-        load_balancer=arguments.load_balancer,
-        timings=arguments.timings,
-        network=arguments.network,
-    )
-    if arguments.timings is None and shape.timings_name == "fast":
-        arguments.timings = "upstream"  # fast timings fail over when a laptop is busy
-    locate_programs(shape, arguments.file)
-    name = arguments.name or shape.name
+    options = topology_options(arguments)
+    topology = load_topology(arguments.file, **options)
+    if arguments.timings is None and topology.timings_name == "fast":  # they fail over when a laptop is busy
+        topology = load_topology(arguments.file, **options, timings="upstream")
+    topology = locate_programs(topology, arguments.file)
+    name = arguments.name or topology.name
     if not is_name(name):
         raise CommandError(f"--name: found {name!r}; allowed: lower-case letters, digits and '-'", errors.BAD_INPUT)
     cluster = local_cluster(name)
     if cluster.keeper() is not None:
         raise CommandError(cluster.explain(), errors.BAD_INPUT)
+    if topology.network == "namespaces" and (refusal := probe()) is not None:
+        raise NamespacesRefusedError(*refusal)
     begun_s = monotonic()
-    state = _start(cluster, arguments)
+    state = _start(cluster, topology)
     if arguments.json:
         show_json(state)
         return errors.OK
@@ -75,7 +76,7 @@ def up(arguments: argparse.Namespace) -> int:
     return errors.OK
 
 
-def _start(cluster: LocalCluster, arguments: argparse.Namespace) -> ClusterState:
+def _start(cluster: LocalCluster, topology: Topology) -> ClusterState:
     """Start a keeper and wait until its cluster is ready. Raises CommandError."""
     root = cluster.log.parent
     try:
@@ -84,16 +85,7 @@ def _start(cluster: LocalCluster, arguments: argparse.Namespace) -> ClusterState
     except OSError as error:
         raise CommandError(f"{root}: cannot store a cluster: {error.strerror}", errors.BAD_INPUT) from error
     draft = Path(log.name)  # the keeper renames it when it holds the lock
-    keeper = KeeperArguments(
-        file=str(resolve(arguments.file).absolute()),
-        name=cluster.name,
-        log=str(draft),
-        engine=arguments.engine,
-        load_balancer=arguments.load_balancer,
-        timings=arguments.timings,
-        insecure=arguments.insecure,
-        network=arguments.network,
-    )
+    keeper = KeeperArguments(name=cluster.name, log=str(draft), topology=topology)
     with log:
         try:
             pid, started = daemon.spawn("ha.cli.keeper", [keeper.encode()], log)

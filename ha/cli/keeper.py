@@ -20,10 +20,8 @@ from ha.cluster.keep import ServePage, serve_cluster
 from ha.cluster.plan import PROGRAMS
 from ha.experiment import worlds
 from ha.spec import Topology
-from ha.spec.load import load_topology
 from ha.system import NotReadyError
 from ha.world.real import daemon
-from ha.world.real.external_programs import locate_programs
 from ha.world.real.namespaces.refusals import NamespacesRefusedError
 from ha.world.real.zygote.process import ZygoteProcess
 
@@ -39,15 +37,7 @@ def _main(arguments: KeeperArguments) -> int:
         if cluster.directory.exists():
             shutil.rmtree(cluster.directory)
         cluster.directory.mkdir(mode=0o700)  # it contains the Secrets of the cluster
-        shape = load_topology(
-            arguments.file,
-            engine=arguments.engine,
-            load_balancer=arguments.load_balancer,
-            timings=arguments.timings,
-            insecure=arguments.insecure,
-            network=arguments.network,
-        )
-        return _keep(locate_programs(shape, arguments.file), cluster)
+        return _keep(arguments.topology, cluster)
 
 
 def _load_page() -> ServePage:

@@ -21,8 +21,7 @@ import msgspec
 from ha.cli import errors
 from ha.cli.errors import CommandError
 from ha.cluster.cluster_state import ClusterState
-from ha.spec import Engine, LoadBalancerEngine, TimingsPreset
-from ha.spec.vocabulary import NetworkName
+from ha.spec import Topology
 from ha.world.real import daemon
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -44,14 +43,9 @@ class DamagedError(Exception):
 class KeeperArguments(msgspec.Struct, frozen=True, kw_only=True):
     """What ``ha up`` passes to the keeper, as one argument."""
 
-    file: str
     name: str
     log: str
-    engine: Engine | None
-    load_balancer: LoadBalancerEngine | None
-    timings: TimingsPreset | None
-    insecure: bool
-    network: NetworkName | None = None
+    topology: Topology
 
     def encode(self) -> str:
         return msgspec.json.encode(self).decode()

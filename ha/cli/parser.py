@@ -18,6 +18,7 @@ from ha.spec.faults import FAULT_KINDS
 from ha.spec.problems import nearest
 from ha.spec.vocabulary import (
     Component,
+    ControlPlaneEngine,
     Direction,
     Engine,
     FaultName,
@@ -99,7 +100,7 @@ def _run(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument("--repeat", type=_positive, default=1, metavar="N", help="run N times with successive seeds")
     parser.add_argument("--watch", action="store_true", help="show the run in the browser; it starts with the page")
     _cluster_options(parser)
-    _network(parser)
+    _real_options(parser)
     _insecure(parser)
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     parser.add_argument(
@@ -154,7 +155,7 @@ def _up(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument("file", help="a topology or scenario: a file or a catalogue name (see ha list)")
     parser.add_argument("--name", help="the name of the cluster (default: that of the topology)")
     _cluster_options(parser, default_timings="the topology's, but upstream if those are fast")
-    _network(parser)
+    _real_options(parser)
     _insecure(parser)
     _json(parser)
 
@@ -368,7 +369,17 @@ def _cluster_options(parser: argparse.ArgumentParser, *, default_timings: str = 
     )
 
 
-def _network(parser: argparse.ArgumentParser) -> None:
+def _real_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--real",
+        action="store_true",
+        help="the real Kubernetes, etcd and HAProxy, on namespaces, with upstream timings (see ha install)",
+    )
+    parser.add_argument(
+        "--control-plane",
+        choices=get_args(ControlPlaneEngine),
+        help="kubernetes: the real API server, scheduler and controller-manager (default: the topology's)",
+    )
     parser.add_argument(
         "--network",
         choices=get_args(NetworkName),

@@ -17,6 +17,7 @@ from ha.cli.console import show, show_summary
 from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.notes import digest_note, scaling_note
+from ha.cli.topology_options import topology_options
 from ha.history.result import Verdict
 from ha.report.finding import finding
 from ha.report.terminal import mark, plain_table
@@ -51,16 +52,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scenario:
     """The scenario with the options of the command line. Raises SpecError and CommandError."""
-    spec = override(
-        loaded.scenario,
-        world=arguments.world,
-        seed=arguments.seed,
-        engine=arguments.engine,
-        load_balancer=arguments.load_balancer,
-        timings=arguments.timings,
-        insecure=arguments.insecure,
-        network=arguments.network,
-    )
+    spec = override(loaded.scenario, world=arguments.world, seed=arguments.seed, **topology_options(arguments))
     check_overridden(spec, loaded)
     if arguments.check_determinism and spec.world != "sim":
         raise CommandError("--check-determinism needs --world sim", errors.BAD_INPUT)

@@ -19,6 +19,7 @@ from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, is_interrupt, run_interruptible
 from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
+from ha.cli.topology_options import topology_words
 from ha.cluster.system import KUBERNETES
 from ha.experiment import processes
 from ha.experiment.recording import Listener
@@ -102,14 +103,6 @@ def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> R
 
 def _repeating_arguments(arguments: argparse.Namespace, seed: int) -> list[str]:
     """The arguments of ``ha run`` that repeat a run."""
-    options = {
-        "--chaos": arguments.chaos,
-        "--world": arguments.world,
-        "--engine": arguments.engine,
-        "--load-balancer": arguments.load_balancer,
-        "--network": arguments.network,
-        "--timings": arguments.timings,
-        "--seed": seed,
-    }
+    options = {"--chaos": arguments.chaos, "--world": arguments.world}
     given = [word for option, value in options.items() if value is not None for word in (option, str(value))]
-    return [arguments.file, *given, *(["--insecure"] if arguments.insecure else [])]
+    return [arguments.file, *given, *topology_words(arguments), "--seed", str(seed)]

@@ -16,6 +16,7 @@ from ha.spec import Topology
 from ha.spec.engines import engine_of
 from ha.world import Authority, Credentials, Identity, World
 
+FRONT_PROXY_CLIENT = "front-proxy-client"
 _CANDIDATES = ("cloud-controller-manager", "kube-controller-manager", "kube-scheduler")
 _API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
 
@@ -29,13 +30,15 @@ class Certificates(msgspec.Struct, frozen=True, kw_only=True):
     """The administrator's credentials, by server port."""
     root_ca: str = ""
     """The certificate of the authority that clients of the API trust, in PEM."""
+    service_accounts: Credentials | None = None
+    """A real control plane signs tokens with its key."""
 
     def of(self, node: str, component: str) -> Credentials | None:
         """Return the credentials of a component, or None in an insecure cluster."""
         return self.components[node, component] if self.components else None
 
 
-def issue_certificates(world: World, topology: Topology) -> Certificates:
+def issue_certificates(world: World, topology: Topology) -> Certificates:  # noqa: C901  (one line for each certificate)
     """Create the authorities of a cluster, and issue all its certificates."""
     if topology.insecure:
         return Certificates()
@@ -67,7 +70,12 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:
     if (balancer := engine_of(topology, "load_balancer")).is_real and (node := "load-balancer") in topology.node_roles:
         by_port[LOAD_BALANCER_STATS] = admin
         issue(kubernetes, node, balancer.name, Identity(balancer.name), world.address(node))
-    return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem)
+    signer = None
+    if engine_of(topology, "control_plane").is_real:
+        front_proxy = world.authority("front-proxy").issue(FRONT_PROXY_CLIENT, Identity(FRONT_PROXY_CLIENT))
+        components |= {(node, FRONT_PROXY_CLIENT): front_proxy for node in topology.names("control-plane")}
+        signer = world.authority("service-accounts").issue("signer", Identity("service-accounts"))
+    return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem, service_accounts=signer)
 
 
 def _api_addresses(world: World, topology: Topology) -> list[str]:

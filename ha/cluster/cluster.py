@@ -74,7 +74,8 @@ class Cluster(Supervisor):
         self.plan = plan
         self.supervisor: Supervisor = self
         self.credentials: Mapping[int, Credentials] = plan.certificates.admin
-        self.ready_limit_s = 60.0
+        self.ready_limit_s = plan.control_plane.ready_limit_s
+        self._is_set_up = False
         self._without_proxy = plan.kubernetes_nodes
         """The nodes on which kube-proxy has not been seen yet."""
 
@@ -86,6 +87,7 @@ class Cluster(Supervisor):
             {node: world.address(node) for node in topology.node_roles},
             cluster_token=f"ha-{name}",
             certificates=issue_certificates(world, topology),
+            service_subnet=world.shared_subnet,
             member_link_faults=experiments is None or any(hits_member_links(topology, one) for one in experiments),
             disk_faults=experiments is None
             or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults),
@@ -157,6 +159,9 @@ class Cluster(Supervisor):
         if clients.endpoint is None:
             return await self._store_problems(host)
         try:
+            if not self._is_set_up:
+                await self.plan.control_plane.set_up(clients.endpoint, self.plan)
+                self._is_set_up = True
             problems = self._node_problems((await clients.endpoint.list(NODE)).items) or await self._proxy_problems()
             if not problems:
                 await _write(clients.endpoint)

@@ -14,6 +14,7 @@ from ha.cluster import manifests
 from ha.cluster.certificates import Certificates
 from ha.cluster.engines import BALANCERS, CONTROL_PLANES, STORES
 from ha.cluster.engines.balancer import Balancer
+from ha.cluster.engines.control_plane import ControlPlane
 from ha.cluster.engines.store import Store
 from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS
 from ha.history.result import NodeRecord
@@ -54,6 +55,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     addresses: Mapping[str, str] = {}
     """By node."""
     cluster_token: str = ""
+    service_subnet: str = ""
+    """The cluster IPs of a real control plane."""
 
     @property
     def store(self) -> Store:
@@ -62,6 +65,15 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def balancer(self) -> Balancer:
         return BALANCERS[self.topology.load_balancer.engine]
+
+    @property
+    def control_plane(self) -> ControlPlane:
+        return CONTROL_PLANES[self.topology.control_plane.engine]
+
+    @property
+    def control_plane_labels(self) -> dict[str, str]:
+        """The labels of the Nodes of the control plane."""
+        return {_CONTROL_PLANE: "", **({_EXCLUDE_FROM_LOAD_BALANCERS: ""} if self.topology.count("worker") else {})}
 
     def role(self, role: Role) -> list[str]:
         """The names of the nodes with a role, in order."""
@@ -107,6 +119,7 @@ def plan(
     certificates: Certificates | None = None,
     member_link_faults: bool = False,
     disk_faults: bool = False,
+    service_subnet: str = "",
 ) -> Plan:
     """Plan a cluster. `addresses` are by node name. Without `certificates` the cluster is insecure.
 
@@ -125,6 +138,7 @@ def plan(
         nodes={},
         addresses=addresses,
         cluster_token=cluster_token,
+        service_subnet=service_subnet,
         certificates=certificates or Certificates(),
         endpoint=None if front is None else Address(addresses[front], API_SERVER),
         api_servers={name: Address(addresses[name], API_SERVER) for name in control_planes},
@@ -157,13 +171,12 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
     timings = draft.topology.timings
     launches = draft.store.launch(draft, name) if name in draft.members else []
     if name in draft.api_servers:
-        launches += CONTROL_PLANES["embedded"].launch(draft, name)
+        launches += draft.control_plane.launch(draft, name)
     daemons = {} if role == "etcd" else manifests.daemons(draft, name)
     labels, taints = {}, []
     if role == "control-plane":
-        labels[_CONTROL_PLANE] = ""
+        labels = {} if draft.control_plane.restricts_node_labels else draft.control_plane_labels
         if draft.topology.count("worker") > 0:
-            labels[_EXCLUDE_FROM_LOAD_BALANCERS] = ""
             taints.append({"key": _CONTROL_PLANE, "effect": "NoSchedule"})
     tls = draft.certificates.of(name, "kubelet")
     checks_owners = not real_engines(draft.topology)

@@ -53,6 +53,8 @@ class _Converter:
         if not isinstance(node, Mapping):
             return self._wrong(node, type_, path)
         values = self._fields(node, type_, path, header)
+        if values is not None and getattr(values.get("control_plane"), "engine", None) == "kubernetes":
+            values.setdefault("network", "namespaces")
         return _INVALID if values is None else type_.cls(**values)
 
     def _convert(self, node: Node, type_: inspect.Type, path: str) -> Value:

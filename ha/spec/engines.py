@@ -23,6 +23,8 @@ class Executable(NamedTuple):
     system_package: str
     wheel: tuple[str, str] | None = None
     """A Python distribution that contains it for x86_64, and its path in there."""
+    file: str | None = None
+    """The name of the executable, if it is not that of the engine."""
 
 
 class EngineKind(NamedTuple):
@@ -41,7 +43,7 @@ class EngineKind(NamedTuple):
         return self.executable is not None
 
 
-HOSTS: Mapping[str, str] = {"etcd": "etcd", "load_balancer": "load-balancer"}
+HOSTS: Mapping[str, str] = {"etcd": "etcd", "load_balancer": "load-balancer", "control_plane": "control-plane"}
 """By field: the target that selects the nodes of its engine."""
 _ETCD = Executable(
     version_flag="--version",
@@ -56,12 +58,21 @@ _HAPROXY = Executable(
     oldest=(2, 4),  # for `ssl-load-extra-del-ext`
     system_package="haproxy",
 )
+_KUBERNETES = Executable(
+    version_flag="--version",
+    version_pattern=r"^Kubernetes v((\d+)\.(\d+)\.\d+)",
+    oldest=(1, 28),
+    system_package="",
+    file="kube-apiserver",
+)
 ENGINES = (
     EngineKind("etcd", "pysyncobj", "pysyncobj", has_own_raft=True),
     EngineKind("etcd", "pysyncobj-stock", "pysyncobj-stock", unlogged_moments=("snapshot-sent",)),
     EngineKind("etcd", "etcd", "etcd", _ETCD),
     EngineKind("load_balancer", "embedded", "embedded"),
     EngineKind("load_balancer", "haproxy", "HAProxy", _HAPROXY),
+    EngineKind("control_plane", "embedded", "embedded"),
+    EngineKind("control_plane", "kubernetes", "Kubernetes", _KUBERNETES),
 )
 """The first engine of a field is its default."""
 REAL_ENGINES = {engine.name: engine for engine in ENGINES if engine.is_real}

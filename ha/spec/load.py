@@ -28,7 +28,15 @@ from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
 from ha.spec.override import fit_timings, override_topology
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
-from ha.spec.vocabulary import Engine, LoadBalancerEngine, NetworkName, TimingsName, TimingsPreset, WorldName
+from ha.spec.vocabulary import (
+    ControlPlaneEngine,
+    Engine,
+    LoadBalancerEngine,
+    NetworkName,
+    TimingsName,
+    TimingsPreset,
+    WorldName,
+)
 
 S = TypeVar("S", Topology, Experiment)
 
@@ -92,6 +100,8 @@ def load_topology(
     timings: TimingsPreset | None = None,
     insecure: bool = False,
     network: NetworkName | None = None,
+    control_plane: ControlPlaneEngine | None = None,
+    real: bool = False,
     world: WorldName = "real",
 ) -> Topology:
     """Load a Topology, or that of a Scenario, from a file or by its name, and override what is given.
@@ -104,7 +114,14 @@ def load_topology(
     if not isinstance(topology, Topology):
         raise SpecError([_wrong_kind(path, document.spec, "a Topology or a Scenario")])
     topology = override_topology(
-        topology, engine=engine, load_balancer=load_balancer, timings=timings, insecure=insecure, network=network
+        topology,
+        engine=engine,
+        load_balancer=load_balancer,
+        timings=timings,
+        insecure=insecure,
+        network=network,
+        control_plane=control_plane,
+        real=real,
     )
     problems, report = part.problems()
     _check_topology(topology, world, report)
@@ -322,7 +339,13 @@ class _FileLoader:
             etcd = msgspec.structs.replace(etcd, binary=str(self._path.parent.absolute() / etcd.binary))
         if balancer.binary is not None:
             balancer = msgspec.structs.replace(balancer, binary=str(self._path.parent.absolute() / balancer.binary))
-        return msgspec.structs.replace(topology, etcd=etcd, load_balancer=balancer, timings_name=_timings_name(node))
+        control_plane = topology.control_plane
+        if control_plane.directory is not None:
+            directory = str(self._path.parent.absolute() / control_plane.directory)
+            control_plane = msgspec.structs.replace(control_plane, directory=directory)
+        return msgspec.structs.replace(
+            topology, etcd=etcd, load_balancer=balancer, control_plane=control_plane, timings_name=_timings_name(node)
+        )
 
     def _experiment(self) -> Experiment | None:
         experiment = convert(self._root, Experiment, self._problems, header=_HEADER)

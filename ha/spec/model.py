@@ -14,6 +14,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, field
 
+from ha.spec.control_plane import ControlPlane
 from ha.spec.expect import Expect
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
@@ -111,6 +112,7 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     nodes: Annotated[list[NodeGroup], Meta(min_length=1, description="The nodes, one entry for each role.")]
     etcd: Annotated[Etcd, Meta(description="The store.")] = Etcd()
     load_balancer: Annotated[LoadBalancer, Meta(description="The load balancer.")] = LoadBalancer()
+    control_plane: Annotated[ControlPlane, Meta(description="The control plane.")] = ControlPlane()
     timings: Annotated[
         Timings,
         Meta(
@@ -127,7 +129,7 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         Meta(
             description="The network of the real world. loopback: nodes share the machine's. namespaces: each node has "
             "its own network stack and host name, and faults act on the packets of any program. A simulation ignores "
-            "this."
+            "this. With a real control plane the default is namespaces."
         ),
     ] = "loopback"
     timings_name: Annotated[TimingsName, Meta(extra={"derived": True})] = "upstream"

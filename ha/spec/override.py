@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
+from ha.spec.control_plane import ControlPlane
 from ha.spec.expect import Bound, OperationBounds
 from ha.spec.model import Experiment, Fault, Scenario, Topology
 from ha.spec.timings import PRESETS, nearest_preset, time_factor
-from ha.spec.vocabulary import Engine, LoadBalancerEngine, NetworkName, TimingsPreset, WorldName
+from ha.spec.vocabulary import ControlPlaneEngine, Engine, LoadBalancerEngine, NetworkName, TimingsPreset, WorldName
 
 
 def override(
@@ -20,9 +21,12 @@ def override(
     timings: TimingsPreset | None = None,
     insecure: bool = False,
     network: NetworkName | None = None,
+    control_plane: ControlPlaneEngine | None = None,
+    real: bool = False,
 ) -> Scenario:
     """Return the scenario with the given values. Other timings also scale the times of its experiment."""
     experiment = spec.experiment
+    timings = timings or ("upstream" if real else None)
     if timings is not None:
         experiment = scale_times(experiment, time_factor(nearest_preset(spec.topology.timings), timings))
     return msgspec.structs.replace(
@@ -34,6 +38,8 @@ def override(
             timings=timings,
             insecure=insecure,
             network=network,
+            control_plane=control_plane,
+            real=real,
         ),
         experiment=experiment,
         world=world or spec.world,
@@ -42,37 +48,52 @@ def override(
 
 
 def override_topology(
-    shape: Topology,
+    topology: Topology,
     *,
     engine: Engine | None = None,
     load_balancer: LoadBalancerEngine | None = None,
     timings: TimingsPreset | None = None,
     insecure: bool = False,
     network: NetworkName | None = None,
+    control_plane: ControlPlaneEngine | None = None,
+    real: bool = False,
 ) -> Topology:
-    """Return the topology with the given values. `timings` also replaces the values that the file sets one by one."""
+    """Return the topology with the given values. `timings` also replaces the values that the file sets one by one.
+
+    `real` chooses every real program that the topology has a place for, namespaces and upstream timings. The other
+    arguments take precedence.
+    """
+    if real:
+        engine, network, timings = engine or "etcd", network or "namespaces", timings or "upstream"
+        load_balancer = load_balancer or ("haproxy" if topology.count("load-balancer") else None)
+        control_plane = control_plane or (None if topology.store_alone else "kubernetes")
+    if control_plane == "kubernetes":
+        chosen = msgspec.structs.replace(topology.control_plane, engine=control_plane)
+        topology = msgspec.structs.replace(topology, control_plane=chosen, network="namespaces")
+    elif control_plane is not None:
+        topology = msgspec.structs.replace(topology, control_plane=ControlPlane(engine=control_plane))
     if engine is not None:
-        shape = msgspec.structs.replace(shape, etcd=msgspec.structs.replace(shape.etcd, engine=engine))
+        topology = msgspec.structs.replace(topology, etcd=msgspec.structs.replace(topology.etcd, engine=engine))
     if load_balancer is not None:
-        balancer = msgspec.structs.replace(shape.load_balancer, engine=load_balancer)
-        shape = msgspec.structs.replace(shape, load_balancer=balancer)
+        balancer = msgspec.structs.replace(topology.load_balancer, engine=load_balancer)
+        topology = msgspec.structs.replace(topology, load_balancer=balancer)
     if timings is not None:
-        shape = msgspec.structs.replace(shape, timings=PRESETS[timings], timings_name=timings)
+        topology = msgspec.structs.replace(topology, timings=PRESETS[timings], timings_name=timings)
     if network is not None:
-        shape = msgspec.structs.replace(shape, network=network)
+        topology = msgspec.structs.replace(topology, network=network)
     if insecure:
-        shape = msgspec.structs.replace(shape, security="none")
-    return shape
+        topology = msgspec.structs.replace(topology, security="none")
+    return topology
 
 
-def fit_timings(experiment: Experiment, shape: Topology) -> Experiment:
+def fit_timings(experiment: Experiment, topology: Topology) -> Experiment:
     """Scale an experiment that is tuned for a preset to the timings of a topology.
 
     Timings that a file sets one by one count as the preset from which the fewest values differ.
     """
     if experiment.tuned_for is None:
         return experiment
-    factor = time_factor(experiment.tuned_for, nearest_preset(shape.timings))
+    factor = time_factor(experiment.tuned_for, nearest_preset(topology.timings))
     return scale_times(msgspec.structs.replace(experiment, tuned_for=None), factor)
 
 

@@ -7,12 +7,13 @@ against the nodes of the topology. Rules report their problems and never raise, 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
 from ha.spec import faults
 from ha.spec.durations import format_duration
-from ha.spec.engines import HOSTS, REAL_ENGINES, default_engine, engine_of, real_engines
+from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engines
 from ha.spec.expect import Bound
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
@@ -59,11 +60,37 @@ def _check_engines(spec: Topology, report: Report) -> None:
     if engine_of(spec, "load_balancer").is_real and not spec.count("load-balancer"):
         allowed = "several control-plane nodes, a node of role load-balancer, or engine: embedded"
         report("load_balancer.engine", f"{spec.name!r} has no load balancer", allowed=allowed)
-    for field in HOSTS:
+    _check_control_plane(spec, report)
+    _check_extra_args(spec, report)
+    for field in ("etcd", "load_balancer"):
         if getattr(spec, field).binary is not None and not (engine := engine_of(spec, field)).is_real:
             real = join_or([name for name, one in REAL_ENGINES.items() if one.field == field])
             message = f"the engine {engine.name} has no executable"
             report(f"{field}.binary", message, allowed=f"engine: {real}, or no binary")
+
+
+def _check_control_plane(spec: Topology, report: Report) -> None:
+    chosen = spec.control_plane
+    if not engine_of(spec, "control_plane").is_real:
+        for name in ("version", "directory", "extra_args"):
+            if getattr(chosen, name):
+                report(f"control_plane.{name}", "the embedded control plane has none", allowed="engine: kubernetes")
+        return
+    if spec.store_alone:
+        report("control_plane.engine", f"{spec.name!r} has no control plane", allowed="nodes of role control-plane")
+    if spec.network != "namespaces":
+        report("network", "the real API server rejects loopback addresses", allowed="namespaces")
+    if spec.insecure:
+        report("security", "the real API server serves only TLS", allowed="tls")
+    if chosen.version is not None and not re.fullmatch(r"v?\d+\.\d+(\.\d+)?", chosen.version):
+        report("control_plane.version", f"found {chosen.version!r}", allowed='a version such as "1.34" or "1.34.3"')
+
+
+def _check_extra_args(spec: Topology, report: Report) -> None:
+    for component, arguments in spec.control_plane.extra_args.items():
+        for i, argument in enumerate(arguments):
+            if not re.fullmatch(r"--[a-z0-9][-a-z0-9]*(=[^\0]*)?", argument):
+                report(f"control_plane.extra_args.{component}[{i}]", f"found {argument!r}", allowed="--name=value")
 
 
 def _check_real_etcd(spec: Topology, report: Report) -> None:

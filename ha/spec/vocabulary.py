@@ -25,6 +25,9 @@ ROLES: tuple[Role, ...] = get_args(Role)
 EtcdTopology: TypeAlias = Literal["stacked", "external"]
 Engine: TypeAlias = Literal["pysyncobj", "pysyncobj-stock", "etcd"]
 LoadBalancerEngine: TypeAlias = Literal["embedded", "haproxy"]
+ControlPlaneEngine: TypeAlias = Literal["embedded", "kubernetes"]
+RealComponent: TypeAlias = Literal["kube-apiserver", "kube-controller-manager", "kube-scheduler"]
+"""The programs of the engine kubernetes."""
 NetworkName: TypeAlias = Literal["loopback", "namespaces"]
 CLIENTS = "clients"
 """The node of the clients of a load, in a simulation and on a network of namespaces."""

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from ha.cluster.engines.balancer import Balancer, Haproxy
 from ha.cluster.engines.control_plane import ControlPlane
+from ha.cluster.engines.kubernetes import Kubernetes
 from ha.cluster.engines.store import RealEtcd, Store
 
 STORES = {"pysyncobj": Store(), "pysyncobj-stock": Store(), "etcd": RealEtcd()}
 BALANCERS = {"embedded": Balancer(), "haproxy": Haproxy()}
-CONTROL_PLANES = {"embedded": ControlPlane()}
+CONTROL_PLANES = {"embedded": ControlPlane(), "kubernetes": Kubernetes()}

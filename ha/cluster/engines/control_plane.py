@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from ha.cluster.manifests import PROXY_DAEMON_SET
 from ha.cluster.ports import API_SERVER
 from ha.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
+from ha.kube.client import KubeClient
 from ha.system.engine import Engine, Launch
 
 if TYPE_CHECKING:
@@ -21,15 +22,21 @@ class ControlPlane(Engine["Plan"]):
         "kube-controller-manager": "ha.controlplane.controller_manager:serve",
         "kube-scheduler": "ha.controlplane.scheduler:serve",
     }
+    ready_limit_s = 60.0
+    restricts_node_labels = False
+    """Whether a kubelet may not give its Node the labels of a control plane."""
 
     def launch(self, plan: Plan, node: str) -> list[Launch]:
         configs = {
             "kube-apiserver": _api_server(plan, node),
             "kube-controller-manager": _controller_manager(plan, node),
             "kube-scheduler": scheduler.Config(**_candidate(plan, node, "kube-scheduler")),
-            "cloud-controller-manager": _cloud_controller_manager(plan, node),
+            "cloud-controller-manager": cloud_controller_manager_config(plan, node),
         }
         return [Launch(name, name, config) for name, config in configs.items()]
+
+    async def set_up(self, client: KubeClient, plan: Plan) -> None:
+        """Create what a cluster needs once its API serves. Raises ApiError and HttpError; call it again then."""
 
 
 def _api_server(plan: Plan, node: str) -> apiserver.Config:
@@ -81,7 +88,7 @@ def _controller_manager(plan: Plan, node: str) -> controller_manager.Config:
     )
 
 
-def _cloud_controller_manager(plan: Plan, node: str) -> cloud_controller_manager.Config:
+def cloud_controller_manager_config(plan: Plan, node: str) -> cloud_controller_manager.Config:
     machines = {  # all in one zone, because they fail together
         name: cloud_controller_manager.Machine(address=address, zone="local-a")
         for name, address in plan.addresses.items()

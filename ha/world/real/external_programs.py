@@ -44,9 +44,9 @@ def locate_programs(topology: Topology, path: Path | str) -> Topology:
     for engine in real_engines(topology):
         chosen = getattr(topology, engine.field)
         try:
-            located[engine.field] = msgspec.structs.replace(
-                chosen, binary=find_program(engine.name, chosen.binary).path
-            )
+            found = find_program(engine.name, chosen.binary).path
+            place = {"directory": str(Path(found).parent)} if engine.field == "control_plane" else {"binary": found}
+            located[engine.field] = msgspec.structs.replace(chosen, **place)
         except ExternalProgramError as error:
             field = f"{engine.field}.{'engine' if chosen.binary is None else 'binary'}"
             problems.append(Problem(file=str(path), field=field, message=str(error), allowed=error.advice))
@@ -70,7 +70,7 @@ def find_program(name: str, binary: str | None = None) -> ExternalProgram:
     assert required is not None, "a real engine has an executable"
     advice = f"{_installation(required)}, {name} on the PATH, or {engine.field}: {{binary: PATH}}"
     search_path = os.pathsep.join([os.environ.get("PATH", os.defpath), *_SBIN])
-    path = binary or _packaged(required) or shutil.which(name, path=search_path)
+    path = binary or _packaged(required) or shutil.which(required.file or name, path=search_path)
     if path is None:
         raise ExternalProgramError(f"this machine has no {title}", advice)
     command = [path, required.version_flag]

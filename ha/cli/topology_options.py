@@ -1,0 +1,21 @@
+"""The options that change a topology, which ``run``, ``up``, ``compare`` and ``bench`` share."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any
+
+_OPTIONS = ("real", "engine", "load_balancer", "control_plane", "network", "timings", "insecure")
+
+
+def topology_options(arguments: argparse.Namespace) -> dict[str, Any]:
+    """The options that were given, as arguments of `ha.spec.override.override_topology`."""
+    return {name: value for name in _OPTIONS if (value := getattr(arguments, name, None))}
+
+
+def topology_words(arguments: argparse.Namespace) -> list[str]:
+    """The same options, for a command that repeats them."""
+    words = []
+    for name, value in topology_options(arguments).items():
+        words += [f"--{name.replace('_', '-')}", *([] if value is True else [value])]
+    return words

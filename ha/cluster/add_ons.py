@@ -1,0 +1,35 @@
+"""What kubeadm and an administrator add to a real control plane once its API serves. Ours has all that built in."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ha.cluster.manifests import PROXY_DAEMON_SET
+from ha.kube.client import KubeClient
+from ha.kube.errors import ApiError
+from ha.kube.kinds import CLUSTER_ROLE_BINDING, DAEMON_SET, NODE, Kind, Object
+
+if TYPE_CHECKING:
+    from ha.cluster.plan import Plan
+
+_CLOUD_CONTROLLER_MANAGER = {
+    "metadata": {"name": "ha:cloud-controller-manager"},
+    "subjects": [{"kind": "User", "name": "system:cloud-controller-manager"}],
+    "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+}
+
+
+async def install(client: KubeClient, plan: Plan) -> None:
+    """Create what is missing, and label the control planes. Raises ApiError and HttpError; call it again then."""
+    await _create(client, CLUSTER_ROLE_BINDING, _CLOUD_CONTROLLER_MANAGER, None)
+    await _create(client, DAEMON_SET, PROXY_DAEMON_SET, "kube-system")
+    for node in plan.role("control-plane"):  # NodeRestriction forbids a kubelet these labels
+        await client.patch(NODE, node, None, {"metadata": {"labels": plan.control_plane_labels}})
+
+
+async def _create(client: KubeClient, kind: Kind, manifest: Object, namespace: str | None) -> None:
+    try:
+        await client.create(kind, manifest, namespace)
+    except ApiError as error:
+        if error.status != 409:
+            raise

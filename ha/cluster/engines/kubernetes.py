@@ -1,0 +1,152 @@
+"""The engine of the real control plane, with the flags that kubeadm writes into the static pods.
+
+It differs from kubeadm where the machine or the testbed requires it. Every component listens on the address of its
+node only. The timings are those of the topology. The cloud-controller-manager stays ours, because Kubernetes has none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import ceil
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from ha.cluster import add_ons
+from ha.cluster.certificates import FRONT_PROXY_CLIENT
+from ha.cluster.engines.control_plane import ControlPlane, cloud_controller_manager_config
+from ha.controlplane import upstream
+from ha.kube.client import KubeClient
+from ha.spec.vocabulary import RealComponent
+from ha.system.engine import Launch
+from ha.world import Credentials, url
+
+if TYPE_CHECKING:
+    from ha.cluster.plan import Plan
+
+_KUBECONFIG = "kubeconfig"
+
+
+class Kubernetes(ControlPlane):
+    programs: Mapping[str, str] = {"kubernetes-binary": "ha.controlplane.upstream:serve"}
+    ready_limit_s = 180.0
+    restricts_node_labels = True
+
+    def launch(self, plan: Plan, node: str) -> list[Launch]:
+        return [
+            _launch(plan, node, "kube-apiserver", _api_server(plan, node)),
+            _launch(plan, node, "kube-controller-manager", _controller_manager(plan, node)),
+            _launch(plan, node, "kube-scheduler", _candidate(plan)),
+            Launch("cloud-controller-manager", "cloud-controller-manager", cloud_controller_manager_config(plan, node)),
+        ]
+
+    async def set_up(self, client: KubeClient, plan: Plan) -> None:
+        await add_ons.install(client, plan)
+
+
+def _launch(plan: Plan, node: str, name: RealComponent, flags: Mapping[str, object]) -> Launch:
+    """The user's `extra_args` replace the flags of the same name."""
+    chosen, tls = plan.topology.control_plane, _credentials(plan, node, name)
+    assert chosen.directory is not None, "the executables are located before the cluster is planned"
+    extra = chosen.extra_args.get(name, [])
+    replaced = {argument.removeprefix("--").partition("=")[0] for argument in extra}
+    flags = {
+        "bind-address": plan.addresses[node],
+        "client-ca-file": tls.authority,
+        "tls-cert-file": tls.certificate,
+        "tls-private-key-file": tls.key,
+        "requestheader-client-ca-file": _credentials(plan, node, FRONT_PROXY_CLIENT).authority,
+        "requestheader-allowed-names": FRONT_PROXY_CLIENT,
+        **flags,
+    }
+    own = [f"--{flag}={value}" for flag, value in flags.items() if flag not in replaced]
+    files = {_KUBECONFIG: _kubeconfig(plan, node, tls)} if "kubeconfig" in flags else {}
+    argv = [str(Path(chosen.directory, name)), *own, *extra]
+    return Launch(name, "kubernetes-binary", upstream.Config(argv=argv, files=files))
+
+
+def _api_server(plan: Plan, node: str) -> dict[str, object]:
+    tls, etcd = _credentials(plan, node, "kube-apiserver"), _credentials(plan, node, "kube-apiserver-etcd-client")
+    front_proxy, signer = _credentials(plan, node, FRONT_PROXY_CLIENT), plan.certificates.service_accounts
+    assert signer is not None
+    members = [plan.members[node]] if node in plan.members else plan.members.values()
+    toleration_s = ceil(plan.topology.timings.pod_eviction_toleration)
+    return {
+        "advertise-address": plan.addresses[node],
+        "allow-privileged": "true",
+        "authorization-mode": "Node,RBAC",
+        "default-not-ready-toleration-seconds": toleration_s,
+        "default-unreachable-toleration-seconds": toleration_s,
+        "enable-admission-plugins": "NodeRestriction",
+        "enable-bootstrap-token-auth": "true",
+        "etcd-cafile": etcd.authority,
+        "etcd-certfile": etcd.certificate,
+        "etcd-keyfile": etcd.key,
+        "etcd-servers": ",".join(url(member, etcd) for member in members),
+        "kubelet-client-certificate": tls.certificate,
+        "kubelet-client-key": tls.key,
+        "kubelet-preferred-address-types": "InternalIP,ExternalIP,Hostname",
+        "proxy-client-cert-file": front_proxy.certificate,
+        "proxy-client-key-file": front_proxy.key,
+        "requestheader-extra-headers-prefix": "X-Remote-Extra-",
+        "requestheader-group-headers": "X-Remote-Group",
+        "requestheader-username-headers": "X-Remote-User",
+        "secure-port": plan.api_servers[node].port,
+        "service-account-issuer": "https://kubernetes.default.svc.cluster.local",
+        "service-account-key-file": signer.certificate,
+        "service-account-signing-key-file": signer.key,
+        "service-cluster-ip-range": plan.service_subnet,
+    }
+
+
+def _candidate(plan: Plan) -> dict[str, object]:
+    """The flags of the components with leader election."""
+    timings = plan.topology.timings
+    return {
+        "kubeconfig": _KUBECONFIG,
+        "authentication-kubeconfig": _KUBECONFIG,
+        "authentication-skip-lookup": "true",  # else it exits if it starts before its API server, and backs off
+        "authorization-kubeconfig": _KUBECONFIG,
+        "leader-elect": "true",
+        "leader-elect-lease-duration": f"{ceil(timings.lease_duration)}s",  # a Lease stores whole seconds, rounded down
+        "leader-elect-renew-deadline": f"{timings.lease_renew_deadline:f}s",
+        "leader-elect-retry-period": f"{timings.lease_retry_period:f}s",
+    }
+
+
+def _controller_manager(plan: Plan, node: str) -> dict[str, object]:
+    timings, signer = plan.topology.timings, plan.certificates.service_accounts
+    assert signer is not None
+    authority = _credentials(plan, node, "kube-controller-manager").authority
+    return _candidate(plan) | {
+        "cluster-name": "kubernetes",
+        "cluster-signing-cert-file": authority,
+        "cluster-signing-key-file": Path(authority).with_suffix(".key"),
+        "controllers": "*,bootstrapsigner,tokencleaner",
+        "flex-volume-plugin-dir": "plugins",  # by default it creates a directory under /usr/libexec
+        "node-eviction-rate": f"{1 / timings.node_eviction_period:f}",
+        "node-monitor-grace-period": f"{timings.node_monitor_grace:f}s",
+        "node-monitor-period": f"{timings.node_monitor_period:f}s",
+        "root-ca-file": authority,
+        "service-account-private-key-file": signer.key,
+        "use-service-account-credentials": "true",
+    }
+
+
+def _kubeconfig(plan: Plan, node: str, tls: Credentials) -> str:
+    """As with kubeadm, a component uses the API server of its own node."""
+    cluster = {"server": url(plan.api_servers[node], tls), "certificate-authority": tls.authority}
+    config = {
+        "clusters": [{"name": "ha", "cluster": cluster}],
+        "users": [{"name": "ha", "user": {"client-certificate": tls.certificate, "client-key": tls.key}}],
+        "contexts": [{"name": "ha", "context": {"cluster": "ha", "user": "ha"}}],
+        "current-context": "ha",
+    }
+    return msgspec.json.encode(config).decode()
+
+
+def _credentials(plan: Plan, node: str, component: str) -> Credentials:
+    tls = plan.certificates.of(node, component)
+    assert tls is not None, "ha.spec rejects a real control plane without TLS"
+    return tls
