@@ -27,7 +27,7 @@ from ha.world import Address
 
 KUBELET = "ha.node.kubelet:serve"
 _CONTAINER = "ha.node.container:serve"
-_STATIC_POD_ENGINES: list[Engine[Plan]] = [*STORES.values(), *CONTROL_PLANES.values()]
+_STATIC_POD_ENGINES: list[Engine[Plan]] = [*STORES.values(), CONTROL_PLANES["embedded"]]
 STATIC_POD_IMAGES = manifests.images(dict(sorted(one for e in _STATIC_POD_ENGINES for one in e.programs.items())))
 """Image to program, for the cluster's static pods only."""
 PROGRAMS = {KUBELET, _CONTAINER, manifests.PROXY, *manifests.POD_IMAGES.values(), *STATIC_POD_IMAGES.values()}.union(
@@ -186,7 +186,7 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
         tls=tls,
         static_pods=[manifests.static_pod(launch) for launch in launches],
         images=manifests.POD_IMAGES,
-        static_pod_images=STATIC_POD_IMAGES,
+        static_pod_images=STATIC_POD_IMAGES | manifests.images(draft.control_plane.programs),
         daemons=daemons,
         run_commands=tls is not None or checks_owners,
         labels=labels,
