@@ -36,6 +36,7 @@ _COMMANDS = {
     "bench": "ha.cli.bench:bench",
     "validate": "ha.cli.validate:validate",
     "schema": "ha.cli.schema:schema",
+    "install": "ha.cli.install:install",
     "doctor": "ha.cli.doctor:doctor",
     "completion": "ha.cli.completion:completion",
 }

@@ -14,6 +14,7 @@ import msgspec
 
 import ha
 from ha.spec.durations import EXAMPLES, parse_duration
+from ha.spec.engines import PROGRAMS
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.problems import nearest
 from ha.spec.vocabulary import (
@@ -331,6 +332,26 @@ def _schema(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument("kind", nargs="?", choices=kinds, help="one kind of file (default: all)")
 
 
+def _install(commands: _Commands[argparse.ArgumentParser]) -> None:
+    parser = commands.add_parser(
+        "install",
+        help="download the real Kubernetes, etcd, HAProxy, kubectl or helm",
+        description="Download programs into your cache, without root. kubernetes includes kubectl, and adds etcd and "
+        "HAProxy if this machine has none. Exit code: 0 installed, 2 bad input, 3 the installation failed.",
+    )
+    parser.add_argument(
+        "programs",
+        nargs="+",
+        type=_program,
+        metavar="NAME[=VERSION]",
+        help=f"{', '.join(PROGRAMS)}; a version is 1.34 or 1.34.3 (default: one that is installed, or the newest)",
+    )
+    parser.add_argument(
+        "--channel", metavar="URL", help="a mirror of conda-forge (default: $HA_CONDA_CHANNEL, or conda-forge itself)"
+    )
+    _json(parser)
+
+
 _COMMANDS = (
     _run,
     _compare,
@@ -347,6 +368,7 @@ _COMMANDS = (
     _bench,
     _validate,
     _schema,
+    _install,
 )
 """They add their parsers in the order of the help."""
 
@@ -408,6 +430,14 @@ def _mutant(text: str) -> str:
 
 def _fault(text: str) -> str:
     return _one_of("fault", text, get_args(FaultName))
+
+
+def _program(text: str) -> tuple[str, str | None]:
+    name, equals, version = text.partition("=")
+    _one_of("program", name, tuple(PROGRAMS))
+    if equals and not re.fullmatch(r"v?[0-9]+(\.[0-9]+)*", version):
+        raise argparse.ArgumentTypeError(f"{version!r} is not a version such as 1.34 or 1.34.3")
+    return name, version or None
 
 
 def _one_of(what: str, text: str, known: tuple[str, ...]) -> str:

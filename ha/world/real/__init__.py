@@ -10,5 +10,6 @@
 * `disk`, `disk_corruption`: files
 * `disturbances`, `shared_memory`: how disturbances reach all processes, and how their effects are counted
 * `doctor`, `machine_load`, `external_programs`: what this machine can do
+* `installation`: downloads real programs into the user's cache
 * `daemon`: processes that outlive the command that started them
 """

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import os
 import resource
-import shutil
 import socket
 import statistics
-import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -16,10 +14,10 @@ from typing import Literal, TypeAlias
 import msgspec
 import trio
 
-from ha.spec.engines import REAL_ENGINES
+from ha.spec.engines import PROGRAMS, REAL_ENGINES
 from ha.spec.timings import FAST, UPSTREAM
 from ha.world.real import linux
-from ha.world.real.external_programs import ExternalProgramError, find_program
+from ha.world.real.external_programs import ExternalProgramError, cached_programs, find_program
 from ha.world.real.machine_load import MachineLoad, measure_load, measure_syncs_ms
 from ha.world.real.namespaces.probe import probe
 
@@ -54,8 +52,7 @@ def examine(directory: Path) -> list[Finding]:
         _check_memory(),
         _check_descriptors(),
         _check_disk(directory),
-        _check_kubectl(),
-        *map(check_program, REAL_ENGINES),
+        *map(check_program, PROGRAMS),
     ]
 
 
@@ -142,20 +139,13 @@ def check_syncs(durations_ms: Sequence[float]) -> Finding:
     return Finding(what="disk", grade="ok", found=found)
 
 
-def _check_kubectl() -> Finding:
-    if shutil.which("kubectl") is None:
-        advice = "controls a cluster that 'ha up' started"
-        return Finding(what="kubectl", grade="missing", found="not installed (optional)", advice=advice)
-    command = ["kubectl", "version", "--client"]
-    output = subprocess.run(command, capture_output=True, text=True, timeout=10, check=False)  # noqa: S603  (fixed)
-    lines = (output.stdout + output.stderr).strip().splitlines()
-    return Finding(what="kubectl", grade="ok", found=lines[0] if lines else "installed")
-
-
-def check_program(engine: str) -> Finding:
+def check_program(name: str) -> Finding:
+    """Report the program that ha would use, and the other versions in the cache."""
     try:
-        program = find_program(engine)
+        program = find_program(name)
     except ExternalProgramError as error:
-        advice = f"for engine: {engine}; {error.advice}"
-        return Finding(what=engine, grade="missing", found=f"{error} (optional)", advice=advice)
-    return Finding(what=engine, grade="ok", found=f"{program.version}, {program.path}")
+        purpose = f"for engine: {name}" if name in REAL_ENGINES else "for a cluster of 'ha up'"
+        return Finding(what=name, grade="missing", found=f"{error} (optional)", advice=f"{purpose}; {error.advice}")
+    others = [version for version, path in cached_programs(name).items() if path != program.path]
+    also = f"; also installed: {', '.join(others)}" if others else ""
+    return Finding(what=name, grade="ok", found=f"{program.version}, {program.path}{also}")

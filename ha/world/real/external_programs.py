@@ -1,21 +1,25 @@
-"""Finds the programs of real engines on this machine. `ha.spec.engines` describes them."""
+"""Finds other projects' programs on this machine. `ha.spec.engines` describes them.
+
+The order is: the path that the topology names, the cache of `ha install`, the PATH, and a Python package. The package
+comes last because its etcd 3.5.1 has known data bugs, and makes kube-apiserver disable some features.
+"""
 
 from __future__ import annotations
 
+import functools
 import importlib.util
 import os
-import platform
 import re
-import shlex
 import shutil
 import subprocess
-import sys
+import sysconfig
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
 
 from ha.spec import Topology
-from ha.spec.engines import REAL_ENGINES, Executable, real_engines
+from ha.spec.engines import PROGRAMS, REAL_ENGINES, Program, real_engines
 from ha.spec.problems import Problem, SpecError
 
 _VERSION_S = 20.0
@@ -43,12 +47,13 @@ def locate_programs(topology: Topology, path: Path | str) -> Topology:
     located, problems = {}, []
     for engine in real_engines(topology):
         chosen = getattr(topology, engine.field)
+        version, place = getattr(chosen, "version", None), _place_field(engine.name)
         try:
-            found = find_program(engine.name, chosen.binary).path
-            place = {"directory": str(Path(found).parent)} if engine.field == "control_plane" else {"binary": found}
-            located[engine.field] = msgspec.structs.replace(chosen, **place)
+            found = find_program(engine.name, chosen.binary, version).path
+            value = str(Path(found).parent) if place == "directory" else found
+            located[engine.field] = msgspec.structs.replace(chosen, **{place: value})
         except ExternalProgramError as error:
-            field = f"{engine.field}.{'engine' if chosen.binary is None else 'binary'}"
+            field = f"{engine.field}.{place if chosen.binary else 'version' if version else 'engine'}"
             problems.append(Problem(file=str(path), field=field, message=str(error), allowed=error.advice))
     if problems:
         raise SpecError(problems)
@@ -57,52 +62,119 @@ def locate_programs(topology: Topology, path: Path | str) -> Topology:
 
 def program_versions(topology: Topology) -> dict[str, str]:
     """Return the versions of the real programs of a topology, by engine. Raises ExternalProgramError."""
-    return {e.name: find_program(e.name, getattr(topology, e.field).binary).version for e in real_engines(topology)}
+    versions = {}
+    for engine in real_engines(topology):
+        chosen = getattr(topology, engine.field)
+        versions[engine.name] = find_program(engine.name, chosen.binary, getattr(chosen, "version", None)).version
+    return versions
 
 
-def find_program(name: str, binary: str | None = None) -> ExternalProgram:
-    """Find the program of an engine: `binary`, else that of its wheel, else one on the PATH or in /usr/sbin.
+def find_program(name: str, binary: str | None = None, version: str | None = None) -> ExternalProgram:
+    """Return `binary`, or else the first usable program of that version. Raises ExternalProgramError."""
+    program = PROGRAMS[name]
+    rejected = []
+    for path in [binary] if binary else _candidates(name, version):
+        try:
+            return _inspect(name, path, version)
+        except ExternalProgramError as error:
+            rejected.append(error)
+    if rejected:
+        raise rejected[0]
+    message = f"this machine has no {program.title}" + (f" {version}" if version else "")
+    if others := cached_programs(name):
+        message += f", only {', '.join(others)}"
+    raise ExternalProgramError(message, _advice(name, version))
 
-    Runs it to read its version. Raises ExternalProgramError if it cannot be used.
-    """
-    engine = REAL_ENGINES[name]
-    title, required = engine.title, engine.executable
-    assert required is not None, "a real engine has an executable"
-    advice = f"{_installation(required)}, {name} on the PATH, or {engine.field}: {{binary: PATH}}"
-    search_path = os.pathsep.join([os.environ.get("PATH", os.defpath), *_SBIN])
-    path = binary or _packaged(required) or shutil.which(required.file or name, path=search_path)
-    if path is None:
-        raise ExternalProgramError(f"this machine has no {title}", advice)
-    command = [path, required.version_flag]
+
+def cache_directory() -> Path:
+    """Return the directory of `ha install`. It contains NAME/VERSION/bin."""
+    base = Path(os.environ.get("XDG_CACHE_HOME", ""))
+    return (base if base.is_absolute() else Path.home() / ".cache") / "ha" / "programs"
+
+
+def cached_programs(name: str, version: str | None = None) -> dict[str, str]:
+    """Return the matching executables in the cache by version, newest first. Kubernetes includes a kubectl."""
+    found = {
+        path.parents[1].name: str(path)
+        for owner in PROGRAMS
+        for path in (cache_directory() / owner).glob(f"*/bin/{PROGRAMS[name].files[0]}")
+    }
+    return {one: found[one] for one in sorted(found, key=version_numbers, reverse=True) if matches(one, version)}
+
+
+def version_numbers(version: str) -> tuple[int, ...]:
+    """Return the leading numbers of a version: (2, 6, 12) for 2.6.12-1+deb12u4."""
+    found = re.match(r"v?([0-9]+(?:\.[0-9]+)*)", version)
+    return tuple(map(int, found[1].split("."))) if found else ()
+
+
+def matches(version: str, wanted: str | None) -> bool:
+    """Whether `wanted` allows a version. 1.34 allows 1.34.3, and 1.3 does not."""
+    return wanted is None or f"{'.'.join(map(str, version_numbers(version)))}.".startswith(
+        f"{wanted.removeprefix('v')}."
+    )
+
+
+def _candidates(name: str, version: str | None) -> Iterator[str]:
+    program = PROGRAMS[name]
+    yield from cached_programs(name, version).values()
+    packaged = _packaged(program)
+    for directory in dict.fromkeys([*os.get_exec_path(), *_SBIN]):
+        if packaged and Path(directory).resolve() == Path(sysconfig.get_path("scripts")).resolve():
+            continue  # the package's launcher, whose child process would escape our signals
+        if path := shutil.which(program.files[0], path=directory):
+            yield str(Path(path).absolute())
+    if packaged:
+        yield packaged
+
+
+def _inspect(name: str, path: str, wanted: str | None) -> ExternalProgram:
+    program, advice = PROGRAMS[name], _advice(name, wanted)
     try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_VERSION_S, check=False)  # noqa: S603  (chosen by the user)
+        output = _version_output(
+            (path, *program.version_arguments), Path(shutil.which(path) or path).stat().st_ctime_ns
+        )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise ExternalProgramError(f"{path} cannot be executed: {error}", advice) from error
-    found = re.search(required.version_pattern, done.stdout, re.MULTILINE)
+    found = re.search(program.version_pattern, output, re.MULTILINE)
     if found is None:
-        raise ExternalProgramError(f"{' '.join(command)} does not report a version of {title}", advice)
-    version, *numbers = found.groups()
-    if tuple(map(int, numbers)) < required.oldest:
-        raise ExternalProgramError(f"{path} is {title} {version}", "{} {}.{} or newer".format(title, *required.oldest))
+        command = " ".join([path, *program.version_arguments])
+        raise ExternalProgramError(f"{command} does not report a version of {program.title}", advice)
+    version = found[1]
+    if version_numbers(version) < program.oldest:
+        oldest = "{} {}.{} or newer".format(program.title, *program.oldest)
+        raise ExternalProgramError(f"{path} is {program.title} {version}", f"{oldest}: {advice}")
+    if not matches(version, wanted):
+        raise ExternalProgramError(f"{path} is {program.title} {version}, not {wanted}", advice)
+    directory = Path(path).parent
+    if missing := [file for file in program.files[1:] if shutil.which(directory / file) is None]:
+        raise ExternalProgramError(f"{directory} has no executable {' or '.join(missing)}", advice)
     return ExternalProgram(path, version)
 
 
-def _installation(required: Executable) -> str:
-    """Return how to add a program to the environment that ha runs in, however ha got there."""
-    if required.wheel is None or platform.machine() != "x86_64":
-        return f"the system's package {required.system_package}"
-    if importlib.util.find_spec("pip") is not None:
-        command = [sys.executable, "-m", "pip", "install"]
-    else:  # uv creates environments without pip
-        uv = "uv" if shutil.which("uv") else os.environ.get("UV", "uv")
-        command = [uv, "pip", "install", "--python", sys.executable]
-    return f"`{shlex.join([*command, required.wheel[0]])}`"
+@functools.cache
+def _version_output(command: tuple[str, ...], _changed_ns: int) -> str:
+    """Run the command once for each state of the file: kube-apiserver is slow to start."""
+    done = subprocess.run(command, capture_output=True, timeout=_VERSION_S, check=False)  # noqa: S603  (chosen by the user)
+    return done.stdout.decode(errors="replace")
 
 
-def _packaged(required: Executable) -> str | None:
-    if required.wheel is None:
+def _advice(name: str, version: str | None) -> str:
+    command = f"`ha install {name}{f'={version}' if version else ''}`"
+    on_path = f"{PROGRAMS[name].files[0]} on the PATH"
+    if name not in REAL_ENGINES:
+        return f"{command}, or {on_path}"
+    return f"{command}, {on_path}, or {REAL_ENGINES[name].field}: {{{_place_field(name)}: PATH}}"
+
+
+def _place_field(name: str) -> str:
+    return "directory" if len(PROGRAMS[name].files) > 1 else "binary"
+
+
+def _packaged(program: Program) -> str | None:
+    if program.wheel is None:
         return None
-    distribution, path = required.wheel
+    distribution, path = program.wheel
     spec = importlib.util.find_spec(distribution.replace("-", "_"))
     files = [Path(location, path) for location in (spec and spec.submodule_search_locations) or []]
     return next((str(file) for file in files if file.is_file()), None)

@@ -131,7 +131,7 @@ def test_command_error_decides_the_exit_code(monkeypatch: pytest.MonkeyPatch) ->
 def test_missing_etcd_is_reported_before_anything_starts(
     command: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    def missing(_name: str, _binary: str | None) -> None:
+    def missing(*_: object) -> None:
         raise ExternalProgramError("this machine has no etcd", "an etcd")
 
     monkeypatch.setattr(external_programs, "find_program", missing)
@@ -147,7 +147,7 @@ def test_missing_etcd_is_reported_before_anything_starts(
 def test_missing_haproxy_is_reported_before_anything_starts(
     command: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    def missing(_name: str, _binary: str | None) -> None:
+    def missing(*_: object) -> None:
         raise ExternalProgramError("this machine has no HAProxy", "the package haproxy")
 
     monkeypatch.setattr(external_programs, "find_program", missing)

@@ -1,0 +1,64 @@
+"""``ha install``: download other projects' programs into the user's cache."""
+
+from __future__ import annotations
+
+import argparse
+from contextlib import nullcontext
+from os import environ  # noqa: TID251  (a mirror is a setting of the machine)
+
+from rich.progress import BarColumn, Progress, SpinnerColumn, TaskProgressColumn, TextColumn
+
+from ha.cli import errors
+from ha.cli.console import progress_console
+from ha.cli.json_output import show_json
+from ha.world.real.installation import installer
+from ha.world.real.installation.conda import CHANNEL
+from ha.world.real.installation.source import InstallationError, UnavailableError
+
+
+def install(arguments: argparse.Namespace) -> int:
+    channel = arguments.channel or environ.get("HA_CONDA_CHANNEL") or CHANNEL
+    display = _Display()
+    installed: list[installer.Installed] = []
+    try:
+        with display.bar if display.bar.console.is_terminal else nullcontext():
+            for program in installer.install(arguments.programs, channel, display):
+                installed.append(program)  # noqa: PERF402  (reported even if a later one fails)
+    except InstallationError as error:
+        code = errors.BAD_INPUT if isinstance(error, UnavailableError) else errors.INCONCLUSIVE
+        raise errors.CommandError(str(error), code) from error
+    finally:
+        for program in [] if arguments.json else installed:
+            state = f"installed from {program.source}" if program.source else "is already there"
+            print(f"{program.name} {program.version} {state}\n  {program.path}")
+    if arguments.json:
+        show_json({"programs": installed})
+    return errors.OK
+
+
+class _Display:
+    """Shows the current step on stderr: as a bar on a terminal, and otherwise as one line for each step."""
+
+    def __init__(self) -> None:
+        self.bar = Progress(
+            SpinnerColumn(),
+            TextColumn("{task.description}", markup=False),
+            BarColumn(bar_width=24),
+            TaskProgressColumn(),
+            console=progress_console(),
+            transient=True,
+            redirect_stdout=False,
+            redirect_stderr=False,
+        )
+        self._task = self.bar.add_task("", total=None, visible=False)
+
+    def step(self, description: str, total_bytes: int | None = None) -> None:
+        if total_bytes:
+            description += f" ({total_bytes / 1e6:.0f} MB)"
+        self.bar.remove_task(self._task)
+        self._task = self.bar.add_task(description, total=total_bytes or None)
+        if not self.bar.console.is_terminal:
+            self.bar.console.print(description, highlight=False)
+
+    def advance(self, count_bytes: int) -> None:
+        self.bar.advance(self._task, count_bytes)

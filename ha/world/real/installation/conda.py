@@ -1,0 +1,138 @@
+"""Packages from conda-forge, or from a mirror of it, through py-rattler."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import importlib.util
+import os
+import shlex
+import shutil
+import sys
+from collections.abc import Coroutine
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
+from urllib.parse import unquote, urlsplit
+
+from ha.spec.engines import Program
+from ha.world.real.installation.source import InstallationError, Progress, UnavailableError
+
+if TYPE_CHECKING:
+    import rattler
+
+T = TypeVar("T")
+
+CHANNEL = "conda-forge"
+_REQUIREMENT = "py-rattler==0.30.0"
+_TIMEOUT_S = 900
+"""Of one request, including its download."""
+
+
+class Conda:
+    """`work`: a directory for temporary files."""
+
+    def __init__(self, channel: str, work: Path, progress: Progress) -> None:
+        self.title = CHANNEL if channel == CHANNEL else f"the mirror of {CHANNEL}"  # its URL can contain a password
+        self._channel = channel
+        self._work = work
+        self._progress = progress
+        self._connection: tuple[rattler.Client, rattler.Gateway] | None = None
+
+    def versions(self, program: Program) -> list[str]:
+        if not program.conda_packages:
+            return []
+        if importlib.util.find_spec("rattler") is None:
+            raise UnavailableError(f"reading {CHANNEL} needs the extra `install`; add it with: {_pip_command()}")
+        self._progress.step(f"reading the index of {self.title}")
+        return _run(self._versions(program.conda_packages[0]), f"cannot read the index of {self.title}")
+
+    def unpack(self, program: Program, version: str, directory: Path, destination: Path) -> str:
+        failure = f"cannot install {program.title} {version} from {self.title}"
+        _run(self._unpack(program, version, directory, destination), failure)
+        return version
+
+    def _connect(self) -> tuple[rattler.Client, rattler.Gateway]:
+        import rattler  # noqa: PLC0415  (an extra)
+
+        if self._connection is None:
+            client = rattler.Client([rattler.networking.RetryMiddleware()], timeout=_TIMEOUT_S)
+            self._connection = client, rattler.Gateway(cache_dir=self._work / "index", client=client)
+        return self._connection
+
+    async def _versions(self, package: str) -> list[str]:
+        import rattler  # noqa: PLC0415
+
+        _, gateway = self._connect()
+        found = await gateway.query([self._channel], [rattler.Subdir.current(), "noarch"], [package], recursive=False)
+        return [str(record.version) for records in found for record in records]
+
+    async def _unpack(self, program: Program, version: str, directory: Path, destination: Path) -> None:
+        import rattler  # noqa: PLC0415
+
+        client, gateway = self._connect()
+        specs = [f"{package} =={version}" for package in program.conda_packages]
+        records = await rattler.solve([self._channel], specs, gateway, virtual_packages=rattler.VirtualPackage.detect())
+        self._progress.step(f"downloading {program.title} {version}", sum(record.size or 0 for record in records))
+        for record in records:
+            record.url = (await self._download(client, record)).as_uri()
+        self._progress.step(f"unpacking {program.title} {version}")
+        unpacking = asyncio.ensure_future(
+            rattler.install(
+                records,
+                directory,
+                cache_dir=self._work / "packages",
+                alternative_target_prefix=destination,  # the path that is written into the files
+                execute_link_scripts=False,
+                show_progress=False,
+            )
+        )
+        try:
+            await asyncio.shield(unpacking)
+        finally:
+            await asyncio.wait([unpacking])  # after Ctrl-C its threads would write to a directory that we delete
+
+    async def _download(self, client: rattler.Client, record: rattler.RepoDataRecord) -> Path:
+        """Download a package and check its SHA-256, before anything reads the archive."""
+        from rattler.package_streaming import download_to_writer  # noqa: PLC0415
+
+        path, url = self._work / Path(record.file_name).name, urlsplit(record.url)
+        with path.open("wb") as file:
+            download = _Download(file, self._progress)
+            if url.scheme == "file":
+                with Path(unquote(url.path)).open("rb") as original:  # noqa: ASYNC230  (no other task is running)
+                    shutil.copyfileobj(original, download)
+            else:
+                await download_to_writer(client, record.url, download)
+        if download.sha256.digest() != record.sha256:
+            expected = record.sha256.hex() if record.sha256 else "none"
+            raise InstallationError(
+                f"{path.name} has the SHA-256 {download.sha256.hexdigest()}; the index has {expected}"
+            )
+        return path
+
+
+class _Download:
+    def __init__(self, file: BinaryIO, progress: Progress) -> None:
+        self.sha256 = hashlib.sha256()
+        self._file = file
+        self._progress = progress
+
+    def write(self, data: bytes) -> None:
+        self._file.write(data)
+        self.sha256.update(data)
+        self._progress.advance(len(data))
+
+
+def _run(work: Coroutine[Any, Any, T], failure: str) -> T:
+    try:
+        return asyncio.run(work)
+    except Exception as error:  # rattler's exceptions have no common base
+        raise InstallationError(f"{failure}: {' '.join(str(error).split())}") from error
+
+
+def _pip_command() -> str:
+    """Return the command that adds py-rattler to the environment of ha, however ha got there."""
+    if importlib.util.find_spec("pip") is not None:
+        return shlex.join([sys.executable, "-m", "pip", "install", _REQUIREMENT])
+    uv = "uv" if shutil.which("uv") else os.environ.get("UV", "uv")  # uv creates environments without pip
+    return shlex.join([uv, "pip", "install", "--python", sys.executable, _REQUIREMENT])

@@ -1,0 +1,37 @@
+"""The protocol of a source of packages, and the errors of an installation."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Protocol
+
+from ha.spec.engines import Program
+
+
+class InstallationError(Exception):
+    """A download, a check or the unpacking failed."""
+
+
+class UnavailableError(InstallationError):
+    """Trying again does not help: the version does not exist, or this machine lacks the means to install it."""
+
+
+class Progress(Protocol):
+    def step(self, description: str, total_bytes: int | None = None) -> None:
+        """Begin the next step."""
+
+    def advance(self, count_bytes: int) -> None:
+        """Count downloaded bytes. Any thread may call this."""
+
+
+class Source(Protocol):
+    title: str
+
+    def versions(self, program: Program) -> list[str]:
+        """Return the versions on offer. Raises InstallationError."""
+
+    def unpack(self, program: Program, version: str, directory: Path, destination: Path) -> str:
+        """Download and verify a program, and create `directory`/bin. It must also work when moved to `destination`.
+
+        Returns the version, which differs if the source had to refresh its index.
+        """
