@@ -18,6 +18,7 @@ _SLOW = (
     "tests/properties/test_raft_chaos.py",
 )
 _NOT_SLOW = (
+    "tests/e2e/cli/test_install.py::test_kubernetes",
     "tests/e2e/test_main_job.py",
     "tests/e2e/world/test_external_programs.py",
     "tests/simulation/test_regressions.py",
