@@ -59,7 +59,8 @@ for each step of a task.
 
 The processes themselves disturb their disks and clocks. They confirm it, and count the effects. A disturbance without
 any effect is not evidence: for example, a partition between nodes that exchange no data, a full disk without writes,
-or a throttle of a process that needs less than its share. In a simulation the evidence comes from the simulation."""
+or a throttle of a process that needs less than its share. A simulation requires an effect only of `packet-loss` and
+`throttle`. It attests other disturbances once they are in force, so read their counts with `ha run -v`."""
 
 
 def markdown() -> str:

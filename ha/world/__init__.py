@@ -429,7 +429,8 @@ class World(Protocol):
     async def lift(self, disturbance: Disturbance) -> Evidence:
         """End a disturbance. The evidence counts its effects, such as bytes held or syncs refused.
 
-        Raises LookupError when it is not in force. The real world raises NotAttestedError when it had no effect.
+        Raises LookupError when it is not in force. Raises NotAttestedError when it had no effect; a simulation
+        does that only for `PacketLoss` and `Throttle`.
         """
         ...
 

@@ -7,7 +7,7 @@ wait because of it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TypeAlias
 
 import msgspec
@@ -125,6 +125,17 @@ def describe(disturbance: Disturbance) -> dict[str, object]:
     if links is not None:
         fields["links"] = [f"{source} → {destination}" for source, destination in links]
     return {"kind": type(disturbance).__name__, **{name: value for name, value in fields.items() if value is not None}}
+
+
+def index_in_force(disturbance: Disturbance, in_force: Sequence[Disturbance]) -> int:
+    """Return the index of a disturbance that is to be lifted. Raises LookupError.
+
+    Two faults may impose equal disturbances, and each must get its own evidence. So the same object comes first.
+    """
+    equal = [index for index, one in enumerate(in_force) if one == disturbance]
+    if not equal:
+        raise LookupError(f"not in force: {disturbance}")
+    return next((index for index in equal if in_force[index] is disturbance), equal[0])
 
 
 def affected_nodes(disturbance: Disturbance) -> list[str]:

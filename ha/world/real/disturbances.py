@@ -27,6 +27,7 @@ from ha.world.disturbances import (
     affected_nodes,
     affects_disk,
     describe,
+    index_in_force,
 )
 from ha.world.real.disk import DiskFaults
 from ha.world.real.disk_corruption import FlippedBit, flip_bit, wipe_files
@@ -82,10 +83,7 @@ class Disturbances:
         if isinstance(disturbance, BitFlip):
             await trio.lowlevel.checkpoint()
             return evidence | {"bit": "repaired" if self._repair_bit(disturbance) else "overwritten"}
-        active = next((active for active in self._active if active.disturbance == disturbance), None)
-        if active is None:
-            raise LookupError(f"not in force: {disturbance}")
-        self._active.remove(active)
+        active = self._active.pop(index_in_force(disturbance, [one.disturbance for one in self._active]))
         if isinstance(disturbance, ClockDisturbance):
             clock = self._clock(disturbance.node)
             evidence["clock_before"] = self._change_clock(disturbance, clock.lift)
@@ -137,13 +135,10 @@ class Disturbances:
         return {"file": flipped.name, "byte": flipped.offset, "bit": flipped.bit}
 
     def _repair_bit(self, disturbance: BitFlip) -> bool:
-        found = next((found for found in self._flipped if found[0] == disturbance), None)
-        if found is None:
-            raise LookupError(f"not in force: {disturbance}")
-        self._flipped.remove(found)
-        is_repaired = found[1].repair()
+        _, flipped = self._flipped.pop(index_in_force(disturbance, [one for one, _ in self._flipped]))
+        is_repaired = flipped.repair()
         if is_repaired:
-            self._expect_flip(found[1])
+            self._expect_flip(flipped)
         return is_repaired
 
     def _expect_flip(self, flipped: FlippedBit) -> None:

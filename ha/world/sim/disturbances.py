@@ -26,6 +26,7 @@ from ha.world.disturbances import (
     affected_nodes,
     affects_disk,
     describe,
+    index_in_force,
 )
 from ha.world.sim.disk import FlippedBit, SimDisk
 from ha.world.sim.host import EPOCH_S
@@ -77,10 +78,7 @@ class SimDisturbances:
         return {"in_force": describe(disturbance), **effect}
 
     def lift(self, disturbance: Disturbance) -> Evidence:
-        imposed = next((one for one in self.imposed if one.disturbance == disturbance), None)
-        if imposed is None:
-            raise LookupError(f"not in force: {disturbance}")
-        self.imposed.remove(imposed)
+        imposed = self.imposed.pop(index_in_force(disturbance, [one.disturbance for one in self.imposed]))
         effect: dict[str, object] = {
             name: count - imposed.counters.get(name, 0) for name, count in self._counters(disturbance).items()
         }
@@ -98,6 +96,8 @@ class SimDisturbances:
         else:
             effect |= self._change_clock(disturbance, self._clock(disturbance.node).lift)
         self._trace(f"lift {disturbance}")
+        if isinstance(disturbance, PacketLoss | Throttle) and not any(effect.values()):
+            raise NotAttestedError("undone, but nothing was disturbed meanwhile, so there is no evidence")
         return {"lifted": describe(disturbance), **effect}
 
     def reset(self, links: Sequence[Link]) -> Evidence:

@@ -13,6 +13,7 @@ import trio
 
 from ha.world import Throttle
 from ha.world.cpu_quota import CpuQuota
+from ha.world.disturbances import index_in_force
 from ha.world.sim.host import SimHost
 from ha.world.sim.scheduling import Gate
 
@@ -44,8 +45,7 @@ class SimThrottles:
 
     def lift(self, throttle: Throttle) -> int:
         """Returns how often the quota was used up."""
-        limit = next(limit for limit in self._limits if limit.throttle == throttle)
-        self._limits.remove(limit)
+        limit = self._limits.pop(index_in_force(throttle, [limit.throttle for limit in self._limits]))
         self._gate.throttle(self._charge if self._limits else None)
         return limit.stalls
 

@@ -28,6 +28,7 @@ from ha.world import (
     Refuse,
     SlowDisk,
     Stream,
+    Throttle,
     TornWrite,
 )
 from ha.world.real.routed_stream import WINDOW_BYTES
@@ -345,6 +346,25 @@ async def test_lost_data_arrives_whole_and_in_order(world: WorldUnderTest) -> No
         await a.send_all(bytes([number]))
     assert await receive_exactly(b, 200) == bytes(range(200))
     assert (await world.lift(PacketLoss(THERE, share=0.3)))["packets_lost"] > 30
+
+
+@in_both_worlds
+async def test_a_loss_or_a_throttle_without_an_effect_is_not_attested(world: WorldUnderTest) -> None:
+    for harmless in (PacketLoss(THERE, share=0.5), Throttle("a", 1)):
+        await world.impose(harmless)
+        with pytest.raises(NotAttestedError):
+            await world.lift(harmless)
+
+
+@in_both_worlds
+async def test_equal_disturbances_that_overlap_keep_their_own_evidence(world: WorldUnderTest) -> None:
+    a, b = await connect(world)
+    outer, inner = Delay(THERE, 0.01), Delay(THERE, 0.01)
+    for delay, data in ((outer, b"123"), (inner, b"4")):
+        await world.impose(delay)
+        await a.send_all(data)
+        await receive_exactly(b, len(data))
+    assert [(await world.lift(delay))["bytes_held"] for delay in (inner, outer)] == [1, 4]
 
 
 @in_both_worlds
