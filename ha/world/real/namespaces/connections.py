@@ -1,4 +1,4 @@
-"""Finds and breaks the TCP connections of the current network namespace, whichever program has them (sock_diag(7))."""
+"""Lists the sockets of the current network namespace and breaks its TCP connections, in any program (sock_diag(7))."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ha.world.real.namespaces import frames
 from ha.world.real.namespaces.netlink import DUMP, Netlink
 
 _NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _SOCK_DESTROY = 4, 20, 21
-_ESTABLISHED, _FIN_WAIT1, _FIN_WAIT2, _CLOSE_WAIT, _LISTEN = 1, 4, 5, 8, 10
+_ESTABLISHED, _FIN_WAIT1, _FIN_WAIT2, _UNCONNECTED, _CLOSE_WAIT, _LISTEN = 1, 4, 5, 7, 8, 10
 _STATES = sum(1 << state for state in (_ESTABLISHED, _FIN_WAIT1, _FIN_WAIT2, _CLOSE_WAIT, _LISTEN))
 _REQUEST = struct.Struct("BBxxI48s")
 """``struct inet_diag_req_v2``: family, protocol, states, the identity of a socket."""
@@ -48,32 +48,53 @@ class Table(NamedTuple):
         return address in self.listeners or Address("", address.port) in self.listeners
 
 
+class _Socket(NamedTuple):
+    local: Address
+    remote: Address
+    state: int
+    inode: int
+    end: End
+
+
+def list_listeners() -> list[tuple[Address, bool]]:
+    """Return each address that listens, and whether it is for UDP. An empty ip means all addresses. Raises OSError.
+
+    Leaves out the UDP ports that the kernel assigns to clients.
+    """
+    tcp, udp = _dump(socket.IPPROTO_TCP, 1 << _LISTEN), _dump(socket.IPPROTO_UDP, 1 << _UNCONNECTED)
+    return [(one.local, False) for one in tcp] + [
+        (one.local, True) for one in udp if one.local.port < _FIRST_EPHEMERAL_PORT
+    ]
+
+
 def read_table() -> Table:
     """Read the listeners and the open connections over IPv4. Raises `NotAttestedError` if the kernel cannot."""
+    try:
+        sockets = _dump(socket.IPPROTO_TCP, _STATES)
+    except OSError as error:
+        raise NotAttestedError(f"cannot list connections ({error.strerror}); try: sudo modprobe tcp_diag") from error
     table = Table({}, set())
-    for reply in _dump():
-        family, state, identity, inode = _REPLY.unpack_from(reply)
-        local_port, remote_port, *ips = _IDENTITY.unpack_from(identity)
-        local_ip, remote_ip = (_ipv4(family, ip) for ip in ips)
-        if local_ip is None or remote_ip is None:
-            continue
+    for local, remote, state, inode, end in sockets:
         if state == _LISTEN:
-            table.listeners.add(Address(local_ip, local_port))
+            table.listeners.add(local)
         elif inode or state in (_ESTABLISHED, _CLOSE_WAIT):  # without inode: closed, or not yet accepted
-            table.ends[Address(local_ip, local_port), Address(remote_ip, remote_port)] = End(family, identity)
+            table.ends[local, remote] = end
     return table
 
 
-def _dump() -> list[bytes]:
-    """Sockets of both families: Go and Java use IPv6 sockets for IPv4."""
-    try:
-        with closing(Netlink(_NETLINK_SOCK_DIAG)) as netlink:
-            requests = (
-                _REQUEST.pack(one, socket.IPPROTO_TCP, _STATES, b"") for one in (socket.AF_INET, socket.AF_INET6)
-            )
-            return [reply for request in requests for reply in netlink.request(_SOCK_DIAG_BY_FAMILY, request, DUMP)]
-    except OSError as error:
-        raise NotAttestedError(f"cannot list connections ({error.strerror}); try: sudo modprobe tcp_diag") from error
+def _dump(protocol: int, states: int) -> list[_Socket]:
+    """Return the sockets that use IPv4. Go and Java use IPv6 sockets for that."""
+    with closing(Netlink(_NETLINK_SOCK_DIAG)) as netlink:
+        requests = (_REQUEST.pack(family, protocol, states, b"") for family in (socket.AF_INET, socket.AF_INET6))
+        replies = [reply for request in requests for reply in netlink.request(_SOCK_DIAG_BY_FAMILY, request, DUMP)]
+    sockets = []
+    for family, state, identity, inode in map(_REPLY.unpack_from, replies):
+        local_port, remote_port, *ips = _IDENTITY.unpack_from(identity)
+        local_ip, remote_ip = (_ipv4(family, ip) for ip in ips)
+        if local_ip is not None and remote_ip is not None:
+            local, remote = Address(local_ip, local_port), Address(remote_ip, remote_port)
+            sockets.append(_Socket(local, remote, state, inode, End(family, identity)))
+    return sockets
 
 
 def _ipv4(family: int, packed: bytes) -> str | None:

@@ -7,7 +7,6 @@ inside. The supervisor and its users get those of the machine.
 
 from __future__ import annotations
 
-import ctypes
 import os
 import re
 import socket
@@ -21,20 +20,17 @@ from ha.world import CLIENTS, Address
 from ha.world.disturbances import LinkDisturbance
 from ha.world.real import linux
 from ha.world.real.namespaces import syscalls
+from ha.world.real.namespaces.connections import list_listeners
 from ha.world.real.namespaces.fabric import Fabric
-from ha.world.real.namespaces.listeners import list_listeners
 from ha.world.real.namespaces.refusals import NamespacesRefusedError, step
 from ha.world.real.network import shared_subnet
 from ha.world.real.zygote import protocol
 from ha.world.real.zygote.protocol import OBSERVERS
 
 _HOSTS = Path("/etc/hosts")
-_MS_BIND, _MNT_DETACH = 4096, 2
-_PR_SET_NO_NEW_PRIVS = 38
 _ROOT_FILE_ACCESS = (1,)
 """CAP_DAC_OVERRIDE: as on loopback, root may run a program from the directory of another user."""
 _PID = re.compile(rb"^Pid:\s+(\d+)$", re.MULTILINE)
-_libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Enclosure:
@@ -129,9 +125,9 @@ class Enclosure:
         for node, own in self._nodes.items():
             if self.fabric.is_on(node):
                 with self.fabric.inside(node):
-                    listeners = list(list_listeners())
+                    listeners = list_listeners()
                 for (ip, port), is_udp in listeners:
-                    bound = IPv4Address(own if IPv4Address(ip).is_unspecified else ip)
+                    bound = IPv4Address(ip or own)
                     if bound in self._network:
                         dial_from = node if bound in self._shared else OBSERVERS
                         ports.setdefault((Address(str(bound), port), is_udp), dial_from)
@@ -143,23 +139,17 @@ def _mount_hosts(directory: Path, nodes: dict[str, str]) -> None:
     file = directory / "hosts"
     file.write_text("127.0.0.1 localhost\n" + "".join(f"{ip} {node}\n" for node, ip in nodes.items()), encoding="utf-8")
     with step(f"mount {_HOSTS}"):
-        _check(_libc.mount(bytes(file), bytes(_HOSTS), None, ctypes.c_ulong(_MS_BIND), None))
+        syscalls.bind_mount(file, _HOSTS)
 
 
 def unmount_hosts() -> None:
     """Show this process the machine's hosts file again. A container cannot overlay ``/etc`` with a mount inside."""
     syscalls.unshare(syscalls.MOUNT)
-    _check(_libc.umount2(bytes(_HOSTS), _MNT_DETACH))
+    syscalls.unmount(_HOSTS)
 
 
 def forbid_capabilities() -> None:
     """Drop the capabilities over the namespaces, also for the programs that this process executes."""
     kept = _ROOT_FILE_ACCESS if os.getuid() == 0 else ()
     syscalls.limit_capabilities(kept)
-    _check(_libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
-
-
-def _check(result: int) -> None:
-    if result != 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code))
+    syscalls.forbid_new_privileges()

@@ -17,8 +17,8 @@ from ha.world.real.namespaces.refusals import step
 MOUNT, UTS, USER, PID, NET = 0x20000, 0x4000000, 0x10000000, 0x20000000, 0x40000000
 CAP_NET_ADMIN, CAP_NET_RAW = 12, 13
 
-_PR_SET_PDEATHSIG, _PR_SET_TIMERSLACK, _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 1, 29, 47, 2
-_MS_NOSUID_NODEV_NOEXEC, _MS_REC, _MS_SLAVE = 14, 1 << 14, 1 << 19
+_PR_SET_PDEATHSIG, _PR_SET_TIMERSLACK, _PR_SET_NO_NEW_PRIVS, _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 1, 29, 38, 47, 2
+_MS_NOSUID_NODEV_NOEXEC, _MS_BIND, _MS_REC, _MS_SLAVE, _MNT_DETACH = 14, 1 << 12, 1 << 14, 1 << 19, 2
 _CAPABILITY_VERSION = 0x20080522
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -122,6 +122,19 @@ def limit_capabilities(capabilities: Collection[int] = ()) -> None:
     _call("capset", (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION), (ctypes.c_uint32 * 6)(low, low, low, high, high, high))
     for one in capabilities:
         _prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, one)
+
+
+def forbid_new_privileges() -> None:
+    """Stop execve from granting capabilities, even to root."""
+    _prctl(_PR_SET_NO_NEW_PRIVS, 1)
+
+
+def bind_mount(source: Path, target: Path) -> None:
+    _call("mount", bytes(source), bytes(target), None, ctypes.c_ulong(_MS_BIND), None)
+
+
+def unmount(target: Path) -> None:
+    _call("umount2", bytes(target), _MNT_DETACH)
 
 
 def use_exact_timers() -> None:
