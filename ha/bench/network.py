@@ -31,6 +31,7 @@ from ha.world.disturbances import Delay, PacketLoss
 from ha.world.real.lifeline import die_with_parent
 from ha.world.real.namespaces.fabric import Fabric
 from ha.world.real.namespaces.refusals import NamespacesRefusedError
+from ha.world.real.namespaces.switch import SwitchError
 from ha.world.real.namespaces.syscalls import enter_namespaces
 
 _CASE = "network"
@@ -219,7 +220,7 @@ def _main(parent: str, round_: str, spec: str) -> None:
     die_with_parent(int(parent))
     try:
         figures = _measure_round(msgspec.json.decode(spec, type=NetworkBenchmark), int(round_))
-    except (CannotMeasureError, NamespacesRefusedError) as error:
+    except (CannotMeasureError, NamespacesRefusedError, SwitchError) as error:
         sys.exit(str(error))
     sys.stdout.buffer.write(msgspec.json.encode(figures))
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import json
-import os
 import socket
 import subprocess
 import sys
@@ -36,8 +35,6 @@ def test_a_node_has_its_addresses_and_no_way_out(fabric: Fabric) -> None:
     assert accepted.getpeername()[0] == ADDRESSES["a"]
     for node, listener in {node: listen(fabric, node, "10.7.192.1") for node in "ab"}.items():
         assert connect(fabric, node, listener)[1].getpeername()[0] == ADDRESSES[node], "each node serves itself"
-    with pytest.raises(OSError, match=os.strerror(errno.ENETUNREACH)):
-        make_socket(fabric, "a", socket.SOCK_DGRAM).connect(("10.8.0.10", 80))  # looks up the route, sends nothing
     assert {name for _, name in socket.if_nameindex()} >= {"bridge", "inlet"}
     assert Path("/proc/net/route").read_text().splitlines()[1:] == [], "the hub has no route"
     with pytest.raises(ValueError, match="exists"):

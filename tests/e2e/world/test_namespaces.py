@@ -7,6 +7,7 @@ import os
 import signal
 import socket
 from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
 from pathlib import Path
 
 import orjson
@@ -16,7 +17,7 @@ import trio
 from ha.world import CLIENTS, Address, Cut, Delay, Holds, Host, NotAttestedError, ProcessInfo, Refuse
 from ha.world.real.namespaces.link_disturbances import attest
 from ha.world.real.network import LoopbackNetwork, actual_port
-from ha.world.real.world import RealWorld, open_world
+from ha.world.real.world import NamespacesWorld, RealWorld, open_world
 from ha.world.real.zygote.protocol import Frames
 from tests.e2e.world.in_fabric import require_namespaces
 from tests.e2e.world.test_disturbed_processes import (
@@ -44,11 +45,7 @@ while True:
 """
 FACTS = """
 import json, os, socket
-try:
-    socket.socket(type=socket.SOCK_DGRAM).connect(("192.0.2.1", 9))  # sends nothing
-    route = True
-except OSError:
-    route = False
+route = any(line.split()[1] == "00000000" for line in open("/proc/net/route"))  # a default route
 status = dict(line.split(":", 1) for line in open("/proc/self/status"))
 capabilities = int(status["CapPrm"], 16) & ~2  # root keeps its access to files
 print("facts", json.dumps([socket.gethostname(), socket.gethostbyname("alpha"), os.environ["X"], route, capabilities]))
@@ -175,6 +172,24 @@ async def test_a_node_refuses_without_its_process_and_is_silent_after_a_shutdown
     assert await dial_outcome(client, Address(world.address("beta"), ECHO)) == "silent"
 
 
+async def test_a_cancelled_request_leaves_no_socket_of_an_old_stack(world: NamespacesWorld, client: Host) -> None:
+    async def take() -> None:
+        (await world._sockets.take("alpha")).close()
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(take)
+        while not world._sockets._fetching.locked():
+            await trio.lowlevel.checkpoint()
+        for _ in range(3):  # until the request is sent
+            await trio.lowlevel.checkpoint()
+        nursery.cancel_scope.cancel()
+    await world.signal("alpha", "kill")
+    await boot_echo(world)
+    (await world._sockets.take(CLIENTS, socket.SOCK_DGRAM)).close()  # receives all sockets that are under way
+    with await world._sockets.take("alpha") as sock:
+        await sock.bind((world.address("alpha"), 0))  # an old stack has lost its address
+
+
 async def test_pids_are_those_of_the_machine(world: RealWorld, client: Host) -> None:
     (echo,) = await world.processes("alpha")
     assert await trio.Path(f"/proc/{echo.pid}/comm").read_text() == "echo\n"
@@ -212,5 +227,6 @@ async def test_ports_are_open_on_loopback_while_they_are_open_inside(world: Real
     await world.signal("alpha", "kill")
     with pytest.raises(ConnectionRefusedError), trio.fail_after(5):  # noqa: PT012  (until the next poll)
         while True:
-            await (await machine.dial(published)).aclose()
+            with suppress(ConnectionResetError):  # the port closed during the dial
+                await (await machine.dial(published)).aclose()
             await trio.sleep(0.01)

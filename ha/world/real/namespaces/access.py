@@ -14,11 +14,11 @@ from typing import Any
 
 import trio
 
-from ha.world import Address, Credentials, Listener
+from ha.world import CLIENTS, Address, Credentials, Listener
 from ha.world.real.network import LoopbackNetwork
 from ha.world.real.sockets import SocketStream
 from ha.world.real.zygote.client import ZygoteClient
-from ha.world.real.zygote.protocol import OpenSockets
+from ha.world.real.zygote.protocol import OBSERVERS, OpenSockets
 
 _BATCH = 32
 
@@ -49,14 +49,22 @@ class InsideSockets:
         self._spare: defaultdict[tuple[str, int], list[socket.socket]] = defaultdict(list)
         self._fetching = trio.Lock()
 
-    async def take(self, node: str, kind: int = socket.SOCK_STREAM, *, batch: int = _BATCH) -> trio.socket.SocketType:
-        """Return a new socket of a node. A node that may lose its power needs a `batch` of 1. Raises OSError."""
+    async def take(self, node: str, kind: int = socket.SOCK_STREAM) -> trio.socket.SocketType:
+        """Return a new socket of a node. Raises OSError.
+
+        A node that can lose its power gets no spare sockets, not even from a cancelled request. They would belong to
+        its old network stack, and keep that alive.
+        """
+        is_always_on = node in (CLIENTS, OBSERVERS)
         spare = self._spare[node, kind]
         while not spare:
             async with self._fetching:
                 if not spare:
                     try:
-                        await self._zygote.request_network(OpenSockets(0, node, kind, batch))
+                        with trio.CancelScope(shield=not is_always_on):
+                            await self._zygote.request_network(
+                                OpenSockets(0, node, kind, _BATCH if is_always_on else 1)
+                            )
                     finally:
                         self._receive()
         return trio.socket.from_stdlib_socket(spare.pop())

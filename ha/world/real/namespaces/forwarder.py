@@ -23,7 +23,7 @@ from ha.world.real.network import LoopbackNetwork, actual_port
 from ha.world.real.socket_owners import is_trusted_sender
 from ha.world.real.sockets import SocketStream
 from ha.world.real.zygote.client import ZygoteClient
-from ha.world.real.zygote.protocol import OBSERVERS, ListPorts, Port
+from ha.world.real.zygote.protocol import ListPorts, Port
 
 _POLL_S, _FREQUENT_POLL_S = 1.0, 0.2
 """A poll takes about 0.5 ms per node."""
@@ -99,13 +99,8 @@ class Forwarder:
 
     async def _open_socket(self, port: Port) -> trio.socket.SocketType:
         """Return a socket that is connected to a port inside. Raises OSError."""
-        if port.is_udp:
-            sock = await self._sockets.take(port.dial_from, socket.SOCK_DGRAM, batch=1)
-        elif port.dial_from == OBSERVERS:
-            sock = await self._sockets.take(OBSERVERS)
-        else:
-            sock = await self._sockets.take(port.dial_from, batch=1)
-        return await connect(sock, port.address)
+        kind = socket.SOCK_DGRAM if port.is_udp else socket.SOCK_STREAM
+        return await connect(await self._sockets.take(port.dial_from, kind), port.address)
 
     async def _accept(self, port: Port, started: Callable[[], None], connections: trio.Nursery) -> NoReturn:
         net = LoopbackNetwork(outside(port.address.ip))

@@ -53,7 +53,9 @@ class _Rule(Generic[_D]):
         self.random = Random(seed).random  # noqa: S311  (reproducible on purpose)
 
 
-class _Imposed(NamedTuple):
+class Imposed(NamedTuple):
+    """One disturbance on all its links."""
+
     rules: dict[Link, _Rule[LinkDisturbance]]
     overflow_before: int
 
@@ -117,7 +119,7 @@ class Links:
 
     def __init__(self, deliver: Callable[[str, bytes], None], seed: int) -> None:
         self._deliver, self._seed = deliver, seed
-        self._imposed: dict[int, _Imposed] = {}
+        self._imposed: dict[int, Imposed] = {}
         self._states: dict[Link, _LinkState] = {}
         """Of the links that are disturbed."""
         self._held: list[tuple[float, int, Link, float, bytes]] = []
@@ -126,16 +128,13 @@ class Links:
         self.overflow = 0
         """Frames that were lost because too many were held."""
 
-    def set_disturbances(
-        self, active: Mapping[int, LinkDisturbance], now: float, count_overflow: Callable[[], int]
-    ) -> dict[int, Effects]:
-        """Replace the disturbances, and release the frames that lifted ones hold. Returns the effects of those."""
-        overflow = count_overflow()
+    def set_disturbances(self, active: Mapping[int, LinkDisturbance], now: float, overflow: int) -> dict[int, Imposed]:
+        """Replace the disturbances, and release the frames that lifted ones hold. Returns the lifted ones."""
         lifted = {number: self._imposed.pop(number) for number in sorted(self._imposed.keys() - active.keys())}
         for number in sorted(active.keys() - self._imposed.keys()):
             one = active[number]
             rules = {link: _Rule(one, f"{self._seed}/{number}/{link}") for link in one.links}
-            self._imposed[number] = _Imposed(rules, overflow)
+            self._imposed[number] = Imposed(rules, overflow)
         by_link: dict[Link, list[_Rule[LinkDisturbance]]] = {link: [] for link in self._states}
         for imposed in self._imposed.values():
             for link, rule in imposed.rules.items():
@@ -146,8 +145,7 @@ class Links:
         self._reschedule({link for link, one in ended if isinstance(one, Delay | Bandwidth)}, now)
         self.release(now)
         self._states = {link: state for link, state in self._states.items() if by_link[link]}
-        overflow = count_overflow()
-        return {number: imposed.effects(overflow) for number, imposed in lifted.items()}
+        return lifted
 
     def effects(self, overflow: int) -> dict[int, Effects]:
         return {number: imposed.effects(overflow) for number, imposed in self._imposed.items()}

@@ -178,11 +178,12 @@ class _Forwarder:
                 _send(control, getattr(self, name)(*arguments))
 
     def set_disturbances(self, active: Mapping[int, LinkDisturbance]) -> dict[int, Effects]:
-        lifted = self._links.set_disturbances(active, time.monotonic(), self.overflow)
+        lifted = self._links.set_disturbances(active, time.monotonic(), self.overflow())
         self._read(RING_FRAMES)
         self._update_bridge()
         self._read(RING_FRAMES)  # or frames that are sent after the answer could overtake these
-        return lifted
+        overflow = self.overflow()  # only now have the links of the lifted disturbances left the switch
+        return {number: imposed.effects(overflow) for number, imposed in lifted.items()}
 
     def effects(self) -> dict[int, Effects]:
         return self._links.effects(self.overflow())

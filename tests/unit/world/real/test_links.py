@@ -19,7 +19,7 @@ def frame(number: int = 0, kind: bytes = b"\x08\x00") -> bytes:
 def disturbed(active: dict[int, LinkDisturbance], seed: int = 1) -> tuple[Links, list[bytes]]:
     delivered: list[bytes] = []
     links = Links(lambda _, data: delivered.append(data), seed)
-    links.set_disturbances(active, 0.0, int)
+    links.set_disturbances(active, 0.0, 0)
     return links, delivered
 
 
@@ -33,14 +33,14 @@ def test_a_frame_waits_for_the_slowest_bandwidth_and_then_for_every_delay() -> N
 def test_lifting_one_delay_leaves_the_other() -> None:
     links, _ = disturbed({1: Delay(AB, 100), 2: Delay(AB, 2)})
     links.carry(LINK, frame(), 10.0)
-    links.set_disturbances({2: Delay(AB, 2)}, 11.0, int)
+    links.set_disturbances({2: Delay(AB, 2)}, 11.0, 0)
     assert links.release(11.0) == 12.0
 
 
 def test_a_cut_drops_the_frames_that_a_delay_holds() -> None:
     links, delivered = disturbed({1: Delay(AB, 1)})
     links.carry(LINK, frame(), 0.0)
-    links.set_disturbances({1: Delay(AB, 1), 2: Cut(AB)}, 0.5, int)
+    links.set_disturbances({1: Delay(AB, 1), 2: Cut(AB)}, 0.5, 0)
     assert links.release(1.0) is None
     assert (delivered, links.effects(0)[2].total("dropped")) == ([], 1)
 
