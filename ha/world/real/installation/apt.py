@@ -67,15 +67,18 @@ class Apt:
 
     def _update(self) -> None:
         self._progress.step("downloading the index of apt")
-        (self._work / "lists" / "partial").mkdir(parents=True)
-        self._options += ["-o", f"Dir::State::Lists={self._work / 'lists'}"]
-        self._is_updated = True
-        self._apt("apt-get", "update")
+        lists = self._work / "lists"
+        (lists / "partial").mkdir(parents=True, exist_ok=True)
+        options = [*self._options, "-o", f"Dir::State::Lists={lists}"]
+        done = self._run("apt-get", *options, "update", check=False)
+        if not any(lists.glob("*Packages*")):  # its exit code is 0 without a network, and 100 if one source is broken
+            raise InstallationError(f"cannot download the index of apt: {_reason(done.stderr)}")
+        self._options, self._is_updated = options, True
 
     def _apt(self, command: str, *arguments: str) -> str:
-        return self._run(command, *self._options, *arguments)
+        return self._run(command, *self._options, *arguments).stdout
 
-    def _run(self, *command: str) -> str:
+    def _run(self, *command: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         try:
             done = subprocess.run(  # noqa: S603  (the names of packages come from our table and from apt)
                 command,
@@ -90,10 +93,15 @@ class Apt:
             )
         except (OSError, subprocess.TimeoutExpired) as error:
             raise InstallationError(f"{command[0]} failed: {error}") from error
-        if done.returncode != 0:
-            errors = re.findall(r"^E: (.*)", done.stderr, re.MULTILINE) or [done.stderr.strip()]
-            raise InstallationError(f"{command[0]} failed: {errors[0]}")
-        return done.stdout
+        if check and done.returncode != 0:
+            raise InstallationError(f"{command[0]} failed: {_reason(done.stderr)}")
+        return done
+
+
+def _reason(stderr: str) -> str:
+    """Return the first error of apt, or else its first warning."""
+    found = re.search(r"^E: (.*)", stderr, re.MULTILINE) or re.search(r"^W: (.*)", stderr, re.MULTILINE)
+    return found[1] if found else stderr.strip()
 
 
 def _write_launcher(directory: Path, name: str) -> None:

@@ -126,8 +126,12 @@ class _Download:
 def _run(work: Coroutine[Any, Any, T], failure: str) -> T:
     try:
         return asyncio.run(work)
+    except (InstallationError, OSError) as error:
+        raise InstallationError(f"{failure}: {error}") from error
     except Exception as error:  # rattler's exceptions have no common base
-        raise InstallationError(f"{failure}: {' '.join(str(error).split())}") from error
+        first, *causes = (" ".join(part.split()) for part in str(error).split("Caused by:"))
+        message = ": ".join([failure, first, *causes[-1:]])
+        raise InstallationError(f"{message}\nCheck the network, or name a mirror with --channel URL.") from error
 
 
 def _pip_command() -> str:

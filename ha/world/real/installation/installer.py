@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from ha.spec.engines import PROGRAMS, REAL_ENGINES
+from ha.spec.problems import NOTES
 from ha.world.real.external_programs import (
     ExternalProgram,
     ExternalProgramError,
@@ -101,9 +102,13 @@ def _install_newest(name: str, wanted: str | None, sources: Sequence[Source], wo
             offers.append((max(matching, key=version_numbers), source))
     for version, source in sorted(offers, key=lambda offer: version_numbers(offer[0]), reverse=True):
         try:
-            return _install_version(name, wanted, version, source, work)
+            installed = _install_version(name, wanted, version, source, work)
         except InstallationError as error:
             failures.append(error)
+        else:
+            for failure in failures:
+                NOTES.warning("%s", failure)
+            return installed
     raise _explain(name, wanted, available, failures)
 
 
