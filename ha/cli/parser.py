@@ -126,6 +126,7 @@ def _compare(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser.add_argument("--quick", action="store_true", help="one round of the four most important failures")
     parser.add_argument("--world", choices=get_args(WorldName), help="sim: in virtual time (default: real)")
     _cluster_options(parser)
+    _real_options(parser)
     parser.add_argument("--jobs", type=_positive, metavar="N", help="processes for simulations (default: one per core)")
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     _json(parser)

@@ -19,6 +19,7 @@ from pathlib import Path
 import msgspec
 
 from ha.spec import Topology
+from ha.spec.control_plane import ControlPlane
 from ha.spec.engines import PROGRAMS, REAL_ENGINES, Program, real_engines
 from ha.spec.problems import Problem, SpecError
 
@@ -55,6 +56,8 @@ def locate_programs(topology: Topology, path: Path | str) -> Topology:
         except ExternalProgramError as error:
             field = f"{engine.field}.{place if chosen.binary else 'version' if version else 'engine'}"
             problems.append(Problem(file=str(path), field=field, message=str(error), allowed=error.advice))
+    if "control_plane" in located:
+        problems += _check_extra_args(located["control_plane"], str(path))
     if problems:
         raise SpecError(problems)
     return msgspec.structs.replace(topology, **located)
@@ -115,6 +118,25 @@ def matches(version: str, wanted: str | None) -> bool:
     )
 
 
+def _check_extra_args(control_plane: ControlPlane, file: str) -> Iterator[Problem]:
+    """Let each program parse its extra flags. With ``--version`` it exits before it starts anything."""
+    for component, flags in control_plane.extra_args.items():
+        if not flags:
+            continue
+        executable = f"{control_plane.directory}/{component}"
+        try:
+            done = _run((executable, *flags, "--version"))
+        except (OSError, subprocess.TimeoutExpired) as error:
+            message = f"{executable} cannot be executed: {error}"
+        else:
+            if done.returncode == 0:
+                continue
+            found = re.search(r"^Error: (.*)", done.stderr, re.MULTILINE)
+            message = found[1] if found else f"{executable} exits with {done.returncode}: {done.stderr.strip()[-200:]}"
+        field, allowed = f"control_plane.extra_args.{component}", f"the flags of `{executable} --help`"
+        yield Problem(file=file, field=field, message=message, allowed=allowed)
+
+
 def _candidates(name: str, version: str | None) -> Iterator[str]:
     program = PROGRAMS[name]
     yield from cached_programs(name, version).values()
@@ -155,8 +177,11 @@ def _inspect(name: str, path: str, wanted: str | None) -> ExternalProgram:
 @functools.cache
 def _version_output(command: tuple[str, ...], _changed_ns: int) -> str:
     """Run the command once for each state of the file: kube-apiserver is slow to start."""
-    done = subprocess.run(command, capture_output=True, timeout=_VERSION_S, check=False)  # noqa: S603  (chosen by the user)
-    return done.stdout.decode(errors="replace")
+    return _run(command).stdout
+
+
+def _run(command: tuple[str, ...]) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=_VERSION_S, check=False)  # noqa: S603  (chosen by the user)
 
 
 def _advice(name: str, version: str | None) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sysconfig
 from pathlib import Path
+from typing import get_args
 
 import msgspec
 import pytest
@@ -14,10 +15,12 @@ from ha.spec.control_plane import ControlPlane
 from ha.spec.engines import PROGRAMS
 from ha.spec.load import load_topology
 from ha.spec.problems import SpecError
+from ha.spec.vocabulary import RealComponent
 from ha.world.real import external_programs
 from ha.world.real.doctor import check_program
 from ha.world.real.external_programs import ExternalProgram, ExternalProgramError, find_program, locate_programs
 from tests.e2e.etcd.real_etcd import etcd_binary
+from tests.programs import require
 
 
 def executable(path: Path, output: str) -> str:
@@ -34,7 +37,7 @@ def kubernetes(directory: Path, version: str) -> str:
     return str(directory)
 
 
-def real_control_plane(**fields: str | None) -> Topology:
+def real_control_plane(**fields: object) -> Topology:
     topology = load_topology("stacked-3")
     return msgspec.structs.replace(topology, control_plane=ControlPlane(engine="kubernetes", **fields))
 
@@ -109,6 +112,18 @@ def test_a_wrong_or_incomplete_control_plane_is_rejected(
     assert (problem.file, problem.field) == ("t.yaml", f"control_plane.{field}")
     assert found in problem.message
     assert (f"`ha install kubernetes={version}`" if version else "`ha install kubernetes`") in str(problem)
+
+
+@pytest.mark.program
+def test_extra_args_that_a_real_program_rejects_are_reported() -> None:
+    require("kubernetes")
+    flags = dict(zip(get_args(RealComponent), (["--v=2"], ["--no-such=1"], ["--leader-elect=perhaps"]), strict=True))
+    with pytest.raises(SpecError) as caught:
+        locate_programs(real_control_plane(extra_args=flags), "t.yaml")
+    unknown, invalid = caught.value.problems
+    assert [unknown.field, invalid.field] == [f"control_plane.extra_args.{name}" for name in list(flags)[1:]]
+    assert unknown.message == "unknown flag: --no-such"
+    assert invalid.message.startswith('invalid argument "perhaps"')
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
