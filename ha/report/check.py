@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from itertools import takewhile
 from time import monotonic  # noqa: TID251  (when to redraw is a matter of real time)
-from types import TracebackType
-from typing import Literal, Self, TypeAlias
+from typing import Literal, TypeAlias
 
 import msgspec
 from rich.console import Console, Group, RenderableType
@@ -18,7 +17,7 @@ from ha.check.linearizability.search import Limit
 from ha.history.formats.format import Unit
 from ha.history.result import ShownOperation
 from ha.report import text
-from ha.report.progress import live_display
+from ha.report.progress import Display
 from ha.report.terminal import mark, plain_table
 
 HistoryVerdict: TypeAlias = Literal["linearizable", "not linearizable", "undecided"]
@@ -149,35 +148,21 @@ def _time(taken_s: float) -> str:
     return text.milliseconds(taken_s * 1000)
 
 
-class CheckProgress:
+class CheckProgress(Display):
     """The current step on stderr: one changing line on a terminal, elsewhere a line every few seconds."""
 
-    def __init__(self, console: Console, *, clock: Callable[[], float] = monotonic) -> None:
-        self._console = console
-        self._clock = clock
-        self._live = live_display(console, lambda: Text(self._text, style="dim"))
+    def __init__(self, console: Console) -> None:
         self._text = ""
-        self._begun_s = self._shown_s = clock()
-
-    def __enter__(self) -> Self:
-        if self._live is not None:
-            self._live.transient = True
-            self._live.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        if self._live is not None:
-            self._text = ""
-            self._live.stop()
+        self._shown_s = 0.0
+        super().__init__(console, monotonic, is_transient=True)
 
     def show(self, text: str) -> None:
-        now_s = self._clock()
-        self._text = f"{now_s - self._begun_s:6.1f} s  {text}"
-        if now_s >= self._shown_s + (_FIRST_LINE_S if self._live is None else _PERIOD_S):
-            self._shown_s = now_s
-            if self._live is None:
-                self._console.print(Text(self._text), soft_wrap=True)
-            else:
+        self._text = f"{self.elapsed_s:6.1f} s  {text}"
+        if self.elapsed_s >= self._shown_s + (_FIRST_LINE_S if self._live is None else _PERIOD_S):
+            self._shown_s = self.elapsed_s
+            self._line(text)
+            if self._live is not None:
                 self._live.refresh()
+
+    def _render(self) -> Text:
+        return Text(self._text, style="dim")

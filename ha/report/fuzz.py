@@ -8,19 +8,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from math import inf
 from textwrap import wrap
-from types import TracebackType
-from typing import Self
 
 import trio
 from rich.console import Console, RenderableType
-from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
 from ha.fuzz.search import Failure, Limits, Tally
 from ha.fuzz.tasks import CaseResult, StepRecord
 from ha.report.markup import Markup, el
-from ha.report.progress import live_display
+from ha.report.progress import Display
 from ha.report.text import count, plural, seconds
 
 _REDRAW_S = 0.25
@@ -30,36 +27,17 @@ _SECONDS_SHOWN = 24
 _COLUMNS = 80
 
 
-class SearchProgress:
-    """A live display. Use as a context manager; `run` is a task that keeps it moving until cancelled."""
+class SearchProgress(Display):
+    """The display of a search. `run` is a task that keeps it moving until cancelled."""
 
-    def __init__(
-        self, console: Console, tally: Tally, limits: Limits, *, clock: Callable[[], float] = trio.current_time
-    ) -> None:
-        self._console = console
+    def __init__(self, console: Console, tally: Tally, limits: Limits) -> None:
         self._tally = tally
         self._limits = limits
-        self._clock = clock
-        self._begun_s = 0.0
         self._shrinking: dict[int, str] = {}
         self._reached = [0]
         """Number of states reached, once per second."""
         self._next_second_s = 0.0
-        self._spinner = Spinner("dots", style="cyan")
-        self._live = live_display(console, self._render)
-
-    def __enter__(self) -> Self:
-        self._begun_s = self._clock()
-        if self._live is not None:
-            self._live.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        if self._live is not None:
-            self._live.refresh()
-            self._live.stop()
+        super().__init__(console, trio.current_time)
 
     async def run(self) -> None:
         """Refresh the display until cancelled."""
@@ -81,10 +59,6 @@ class SearchProgress:
         size = f", {plural(failure.faults, 'fault')}" if failure.faults is not None else ""
         self._line(f"seed {failure.seed} failed ({', '.join(failure.kinds)}{size}): {failure.repro or failure.reason}")
 
-    @property
-    def elapsed_s(self) -> float:
-        return self._clock() - self._begun_s
-
     def _figures(self) -> list[str]:
         tally, elapsed_s = self._tally, max(self.elapsed_s, 1e-9)
         return [
@@ -95,10 +69,6 @@ class SearchProgress:
             f"{count(len(tally.features))} states reached",
             plural(len(tally.failures) + len(self._shrinking), "failure"),
         ]
-
-    def _line(self, text: str) -> None:
-        if self._live is None:
-            self._console.print(Text(f"{self.elapsed_s:6.1f} s  {text}"), soft_wrap=True)
 
     def _render(self) -> RenderableType:
         budget_s = self._limits.budget_s

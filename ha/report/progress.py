@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Callable
 from math import inf
 from time import monotonic  # noqa: TID251  (displays are redrawn in real time)
-from types import TracebackType
 from typing import Self
 
 import msgspec
@@ -46,31 +45,61 @@ class _Phase(msgspec.Struct):
     note: str = ""
 
 
-class Progress:
-    """The display of a run. Use it as a context manager, and start `run` as a task."""
+class Display:
+    """Progress that is redrawn in place on a terminal, and printed as lines elsewhere. Use it as a context manager.
 
-    def __init__(self, console: Console, *, clock: Callable[[], float] = trio.current_time) -> None:
+    The constructor calls `_render`, so a subclass sets its fields first. `is_transient`: erase the display at the end.
+    """
+
+    def __init__(self, console: Console, clock: Callable[[], float], *, is_transient: bool = False) -> None:
         self._console = console
         self._clock = clock
-        self._phases: list[_Phase] = []
-        self._outcomes: Counter[str] = Counter()
-        self._begun_s = 0.0
+        self._begun_s = clock()
         self._spinner = Spinner("dots", style="cyan")
-        self._live = live_display(console, self._rows)
+        self._live: Live | None = None
+        if console.is_terminal and not console.is_dumb_terminal:
+            self._live = Live(
+                console=console,
+                auto_refresh=False,
+                get_renderable=self._render,
+                transient=is_transient,
+                redirect_stdout=False,  # with --json it carries the result, and nothing else
+                redirect_stderr=False,
+            )
 
     def __enter__(self) -> Self:
-        self._begun_s = self._clock()
         if self._live is not None:
             self._live.start()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._end_phase()
+    def __exit__(self, *_: object) -> None:
         if self._live is not None:
-            self._live.refresh()
             self._live.stop()
+
+    @property
+    def elapsed_s(self) -> float:
+        return self._clock() - self._begun_s
+
+    def _line(self, text: str) -> None:
+        """Print a line, unless the display is redrawn in place."""
+        if self._live is None:
+            self._console.print(Text(f"{self.elapsed_s:6.1f} s  {text}"), soft_wrap=True)
+
+    def _render(self) -> RenderableType:
+        raise NotImplementedError
+
+
+class Progress(Display):
+    """The display of a run. Start `run` as a task."""
+
+    def __init__(self, console: Console, *, clock: Callable[[], float] = trio.current_time) -> None:
+        self._phases: list[_Phase] = []
+        self._outcomes: Counter[str] = Counter()
+        super().__init__(console, clock)
+
+    def __exit__(self, *_: object) -> None:
+        self._end_phase()
+        super().__exit__()
 
     async def run(self) -> None:
         """Refresh the display until cancelled."""
@@ -101,12 +130,7 @@ class Progress:
         if self._phases and self._phases[-1].ended_s is None:
             self._phases[-1].ended_s = self._clock()
 
-    def _line(self, text: str) -> None:
-        if self._live is None:
-            elapsed_s = self._clock() - self._begun_s
-            self._console.print(Text(f"{elapsed_s:6.1f} s  {text}"), soft_wrap=True)
-
-    def _rows(self) -> Table:
+    def _render(self) -> Table:
         table = Table.grid(padding=(0, 2))
         for phase in self._phases:
             running = phase.ended_s is None
@@ -155,8 +179,8 @@ class SimulationProgress(Progress):
             self._live.refresh()
             self._redrawn_s = self._real_clock()
 
-    def _rows(self) -> Table:
-        table = super()._rows()
+    def _render(self) -> Table:
+        table = super()._render()
         real_s = self._real_clock() - self._real_begun_s
         speed = f", {self._seen_s / real_s:.1f} \N{MULTIPLICATION SIGN} real time" if real_s > 0 else ""
         over = self._seen_s > self._load_end_s
@@ -164,16 +188,6 @@ class SimulationProgress(Progress):
         note = Text(planned + speed, style="dim")
         table.add_row("", Text("simulated", style="dim"), Text(f"{self._seen_s:5.1f} s"), note)
         return table
-
-
-def live_display(console: Console, render: Callable[[], RenderableType]) -> Live | None:
-    """A display that is redrawn in place; None without a terminal."""
-    if not console.is_terminal or console.is_dumb_terminal:
-        return None
-    # stdout stays as it is: with --json it carries the result, and nothing else.
-    return Live(
-        console=console, auto_refresh=False, get_renderable=render, redirect_stdout=False, redirect_stderr=False
-    )
 
 
 class BenchmarkProgress:
@@ -208,31 +222,18 @@ class BenchmarkProgress:
         self._console.print(Text(f"{self._clock() - self._begun_s:6.1f} s  {text}", style=style), soft_wrap=True)
 
 
-class StepProgress:
+class StepProgress(Display):
     """One line on stderr with the current step: changing on a terminal, elsewhere a line per new step."""
 
     def __init__(self, console: Console, what: str, *, clock: Callable[[], float] = monotonic) -> None:
-        self._console = console
         self._what = what
-        self._clock = clock
-        self._begun_s = clock()
         self._step = ""
-        self._spinner = Spinner("dots", style="cyan")
-        self._live = live_display(console, self._spinning_line)
+        super().__init__(console, clock, is_transient=True)
 
     def __enter__(self) -> Self:
-        if self._live is not None:
-            self._live.transient = True
-            self._live.start()
-        else:
-            self._console.print(self._line(), soft_wrap=True)
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        if self._live is not None:
-            self._live.stop()
+        if self._live is None:
+            self._console.print(self._text(), soft_wrap=True)
+        return super().__enter__()
 
     def show(self, step: str) -> None:
         """Show what is being waited for."""
@@ -240,11 +241,11 @@ class StepProgress:
         if self._live is not None:
             self._live.refresh()
         elif is_new:
-            self._console.print(self._line(), soft_wrap=True)
+            self._console.print(self._text(), soft_wrap=True)
 
-    def _line(self) -> Text:
+    def _text(self) -> Text:
         step = f"  {self._step}" if self._step else ""
-        return Text(f"{self._clock() - self._begun_s:5.1f} s  {self._what}{step}", overflow="ellipsis", no_wrap=True)
+        return Text(f"{self.elapsed_s:5.1f} s  {self._what}{step}", overflow="ellipsis", no_wrap=True)
 
-    def _spinning_line(self) -> RenderableType:
-        return Columns([self._spinner, self._line()])
+    def _render(self) -> RenderableType:
+        return Columns([self._spinner, self._text()])

@@ -7,6 +7,7 @@ import trio
 from rich.console import Console
 
 from ha.history import FaultEvent, PhaseEvent
+from ha.report.check import CheckProgress
 from ha.report.progress import PHASES, Progress, SimulationProgress, StepProgress
 from tests.unit.report.sample import sample
 
@@ -116,3 +117,10 @@ def test_step_is_printed_once_in_a_log() -> None:
     assert [line.split()[2:] for line in output(console).splitlines()] == [
         ["starting", "a"], ["starting", "a", "one"], ["starting", "a", "two"],
     ]  # fmt: skip
+
+
+def test_progress_of_a_check_is_drawn_on_a_terminal() -> None:
+    console = terminal()
+    with CheckProgress(console) as progress:
+        progress.show("history.jsonl: reading")
+    assert "history.jsonl: reading" in output(console)
