@@ -15,6 +15,7 @@ import trio
 from ha import metrics
 from ha.bench.clusters import RunningCluster, run_steps, running_cluster
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
+from ha.concurrency import gather
 from ha.http import Client
 from ha.kube.client import KubeClient
 from ha.kube.kinds import CONFIG_MAP
@@ -82,9 +83,7 @@ class _Load:
                 await request(name)
                 done += 1
 
-        async with trio.open_nursery() as nursery:
-            for name in _NAMES:
-                nursery.start_soon(work, name)
+        await gather(work, _NAMES)
         return done
 
 

@@ -20,6 +20,7 @@ import trio
 
 from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.concurrency import background
 from ha.etcd.api import PutRequest
 from ha.experiment import environment
 from ha.history.benchmark import FigureTable
@@ -137,8 +138,7 @@ def _timings(case: FailoverCase) -> tuple[float, float]:
 async def _fail_over(up: RunningCluster, case: FailoverCase, every_s: float, random: Random) -> float:
     """Remove the leader and bring it back. Returns the milliseconds without an acknowledged write."""
     writers = _Writers(up, every_s)
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(writers.run)
+    async with background(writers.run):
         await writers.wait_steady(max(_STEADY_S, case.etcd_election_s))
         await trio.sleep(random.random() * case.etcd_heartbeat_s)  # a random moment between two heartbeats
         leader = await up.view.etcd_leader()
@@ -154,7 +154,6 @@ async def _fail_over(up: RunningCluster, case: FailoverCase, every_s: float, ran
             await up.cluster.boot(leader)
         else:
             await up.cluster.signal(leader, "resume")
-        nursery.cancel_scope.cancel()
     await up.cluster.wait_ready(up.host, timeout_s=_READY_S)
     return gap_ms
 

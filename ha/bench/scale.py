@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
+from functools import partial
 from itertools import count
 from pathlib import Path
 from statistics import median
@@ -20,6 +21,7 @@ import trio
 from ha.bench import hollow_nodes
 from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.concurrency import background
 from ha.experiment import environment
 from ha.history.benchmark import FigureTable
 from ha.http import HttpError
@@ -98,15 +100,13 @@ async def measure_start(up: RunningCluster, case: ScaleCase) -> _Figures:
         await _wait(_ready_nodes, client, case.nodes, "nodes")
         nodes_ready_s = trio.current_time() - begun_s
         latencies_s: list[float] = []
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(_probe, up, latencies_s)
+        async with background(partial(_probe, up, latencies_s)):
             begun_s = trio.current_time()
             for i in range(0, case.pods, _PODS_PER_DEPLOYMENT):
                 replicas = min(_PODS_PER_DEPLOYMENT, case.pods - i)
                 await client.create(DEPLOYMENT, _deployment(f"scale-{i}", replicas), _NAMESPACE)
             await _wait(_ready_pods, client, case.pods, "Pods")
             pods_ready_s = trio.current_time() - begun_s
-            nursery.cancel_scope.cancel()
     p50_s, p99_s = np.percentile(latencies_s, [50, 99]).tolist()
     memory = await up.world.memory_bytes()
     return _Figures(nodes_ready_s, pods_ready_s, p50_s, p99_s, sum(memory.values()))

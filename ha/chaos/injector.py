@@ -22,6 +22,7 @@ import trio
 from ha.chaos.actions import Action, cut_links
 from ha.chaos.faults import ACTIONS, Occurrence
 from ha.chaos.targets import Victim, resolve
+from ha.concurrency import gather
 from ha.history import Event, FaultEvent, ProcessRestart
 from ha.spec import Fault, LogLine, MomentName, Target
 from ha.spec.durations import format_duration
@@ -254,9 +255,7 @@ class Injector:
                 errors.append(f"{action}: no evidence")
             evidence[str(action)] = seen
 
-        async with trio.open_nursery() as nursery:
-            for action in actions:
-                nursery.start_soon(one, action)
+        await gather(one, actions)
         return dict(sorted(evidence.items())), "; ".join(sorted(errors))
 
     def _record(

@@ -11,7 +11,6 @@ from secrets import randbelow
 from tempfile import TemporaryFile
 
 import msgspec
-import trio
 
 from ha.cli import errors
 from ha.cli.console import progress_console
@@ -19,6 +18,7 @@ from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.json_output import show_json
 from ha.cli.repeat import command
+from ha.concurrency import background
 from ha.fuzz.dask import ClusterError, cluster
 from ha.fuzz.search import Failure, Limits, Tally, search
 from ha.fuzz.tasks import CYCLE, Space
@@ -106,12 +106,11 @@ def _check_writable(path: Path) -> None:
 async def _search(space: Space, limits: Limits, tally: Tally, arguments: argparse.Namespace) -> None:
     opened = cluster(arguments.cluster) if arguments.cluster else processes(arguments.jobs or cpu_count())
     write = partial(_write, arguments.out)
-    async with opened as workers, trio.open_nursery() as nursery:
+    async with opened as workers, background() as nursery:
         with SearchProgress(progress_console(), tally, limits) as progress:
             nursery.start_soon(progress.run)
             await search(space, limits, workers=workers, tally=tally, listener=progress, write=write)
             tally.failures = [await _with_replay(workers, failure) for failure in tally.failures]
-            nursery.cancel_scope.cancel()
 
 
 def _write(out: Path | None, number: int, failure: Failure, text: str) -> Path:

@@ -10,8 +10,6 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-import trio
-
 from ha.cli import errors
 from ha.cli.console import progress_console
 from ha.cli.determinism import check_determinism
@@ -21,6 +19,7 @@ from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
 from ha.cli.topology_options import topology_words
 from ha.cluster.system import KUBERNETES
+from ha.concurrency import background
 from ha.experiment import processes
 from ha.experiment.recording import Listener
 from ha.experiment.simulation import HungError, run_scenario
@@ -59,15 +58,13 @@ def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_wat
 
     async def work() -> Run:
         with Progress(progress_console()) as progress:
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(progress.run)
+            async with background(progress.run) as nursery:
                 listener: Listener = progress
                 if is_watched:
                     listener = await nursery.start(watch, spec, directory, progress, _show_address)
                 done = await processes.run_scenario(
                     KUBERNETES, spec, seed=seed, directory=directory, listener=listener, repeat=repeat
                 )
-                nursery.cancel_scope.cancel()
         return done
 
     try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import aclosing
 from pathlib import Path
 from typing import TypeAlias
 
@@ -23,6 +24,7 @@ from ha.cli.local_clusters import Condition, DamagedError, LocalCluster, existin
 from ha.cluster.cluster_state import ClusterState
 from ha.cluster.ports import KUBE_PROXY
 from ha.cluster.view import MemberStatus, leader_of, member_status
+from ha.concurrency import gather
 from ha.etcd import REFUSED, SERVING
 from ha.history.result import NodeRecord
 from ha.http import Client, HttpError
@@ -87,9 +89,12 @@ def lost_quorum(members: Members) -> str | None:
 
 async def query_members(state: ClusterState) -> Members:
     """Query the etcd members at once, each with a timeout of one second."""
-    responses = _Responses(state)
-    await responses.gather_members()
-    return responses.members
+
+    async def query_member(address: str) -> MemberStatus | None:
+        async with aclosing(Client(LoopbackNetwork("127.0.0.1", tls=state.tls), Address.parse(address))) as client:
+            return await member_status(client, timeout_s=_TIMEOUT_S)
+
+    return dict(zip(state.members, await gather(query_member, state.members.values()), strict=True))
 
 
 async def query(state: ClusterState) -> ClusterReport:
@@ -139,7 +144,7 @@ class _Responses:
     """What the components responded."""
 
     def __init__(self, state: ClusterState) -> None:
-        self.members: dict[str, MemberStatus | None] = {}
+        self.members: Members = {}
         self.ready: dict[str, bool] = {}
         """Readiness of the API server by node; of the endpoint under the key ""."""
         self.proxies: dict[str, str] = {}
@@ -151,7 +156,6 @@ class _Responses:
     async def gather(self) -> None:
         state = self._state
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self.gather_members)
             for node, address in state.api_servers.items():
                 nursery.start_soon(self._query_api_server, node, address)
             for record in state.nodes:
@@ -162,11 +166,7 @@ class _Responses:
                 nursery.start_soon(self._query_conditions, state.endpoint)
             if state.balancer_stats is not None:
                 nursery.start_soon(self._query_balancer, state.balancer_stats)
-
-    async def gather_members(self) -> None:
-        async with trio.open_nursery() as nursery:
-            for node, address in self._state.members.items():
-                nursery.start_soon(self._query_member, node, address)
+            self.members = await query_members(state)
 
     def api_server(self, node: str) -> str | None:
         return ("ready" if self.ready[node] else "not ready") if node in self.ready else None
@@ -178,13 +178,6 @@ class _Responses:
         if member is None:
             return "unreachable"
         return "leader" if node == leader else "learner" if member.is_learner else "follower"
-
-    async def _query_member(self, node: str, address: str) -> None:
-        client = Client(self._net, Address.parse(address))
-        try:
-            self.members[node] = await member_status(client, timeout_s=_TIMEOUT_S)
-        finally:
-            await client.aclose()
 
     async def _query_api_server(self, node: str, address: str) -> None:
         self.ready[node] = await _status(self._net, Address.parse(address), "/readyz") == 200
@@ -308,24 +301,20 @@ def _ready(record: NodeRecord, conditions: dict[str, str] | None, *, balances: b
 
 async def _status(net: Network, address: Address, path: str) -> int | None:
     """The HTTP status; None without a response."""
-    client = Client(net, address)
     try:
-        return (await client.request("GET", path, timeout_s=_TIMEOUT_S)).status
+        async with aclosing(Client(net, address)) as client:
+            return (await client.request("GET", path, timeout_s=_TIMEOUT_S)).status
     except HttpError:
         return None
-    finally:
-        await client.aclose()
 
 
 async def _conditions(net: Network, endpoint: Address) -> dict[str, str] | None:
     """The condition Ready of every Node; None if the endpoint does not respond."""
-    client = KubeClient(net, endpoint, user_agent="ha-status", timeout_s=_TIMEOUT_S)
     try:
-        nodes = (await client.list(NODE)).items
+        async with aclosing(KubeClient(net, endpoint, user_agent="ha-status", timeout_s=_TIMEOUT_S)) as client:
+            nodes = (await client.list(NODE)).items
     except (HttpError, ApiError):
         return None
-    finally:
-        await client.aclose()
     return {
         node["metadata"]["name"]: condition["status"]
         for node in nodes

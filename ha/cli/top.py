@@ -7,7 +7,7 @@ import sys
 import termios
 import tty
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from datetime import datetime
 from textwrap import wrap
 
@@ -25,6 +25,7 @@ from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import running_cluster
 from ha.cli.status import Members, lost_quorum
 from ha.cluster.cluster_state import ClusterState
+from ha.concurrency import background
 from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
 from ha.metrics import parse
@@ -89,15 +90,13 @@ class _Observed:
 
     async def observe_once(self) -> RenderableType:
         """Observe until the state and the request rates are known."""
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._receive)
+        async with background(self._receive):
             await self._poll()
             await trio.sleep(_RATE_PERIOD_S)
             with trio.move_on_after(_STARTS_WITHIN_S):
                 while self._latest is None or not self._is_complete(self._latest):
                     await self._changed.wait()
             await self._poll()
-            nursery.cancel_scope.cancel()
         return self.render(_LINES)
 
     def _is_complete(self, latest: Snapshot) -> bool:
@@ -107,9 +106,7 @@ class _Observed:
 
     async def refresh(self) -> None:
         """Show the cluster until the user presses q."""
-        async with _screen() as screen, trio.open_nursery() as nursery:
-            nursery.start_soon(self._receive)
-            nursery.start_soon(self._keep_polling)
+        async with _screen() as screen, background(self._receive, self._keep_polling):
             while True:
                 screen.update(self.render(screen.console.height), refresh=True)
                 await trio.sleep(_REFRESH_S)
@@ -146,15 +143,13 @@ class _Observed:
             self._members = await status.query_members(self._state)
 
     async def _measure_rate(self, node: str, address: Address) -> None:
-        client = Client(self._net, address)
         try:
-            response = await client.request("GET", "/metrics", timeout_s=_TIMEOUT_S)
+            async with aclosing(Client(self._net, address)) as client:
+                response = await client.request("GET", "/metrics", timeout_s=_TIMEOUT_S)
         except HttpError:
             self._requests.pop(node, None)
             self._rates.pop(node, None)
             return
-        finally:
-            await client.aclose()
         samples = parse(response.body.decode())
         now_s, count = trio.current_time(), sum(one.value for one in samples if one.name == "apiserver_request_total")
         before_s, before = self._requests.get(node, (now_s, count))

@@ -23,10 +23,12 @@ from ha.cluster.plan import Plan
 from ha.cluster.view import (
     LEADER_ELECTIONS,
     MemberStatus,
+    fetch,
     is_api_server_ready,
     member_digests,
     member_status,
 )
+from ha.concurrency import background
 from ha.history import (
     BackendChange,
     BudgetChange,
@@ -40,7 +42,7 @@ from ha.history import (
     ReadyChange,
     StaleConnections,
 )
-from ha.http import Client, HttpError
+from ha.http import Client
 from ha.kube.client import KubeClient
 from ha.kube.conditions import condition_status
 from ha.kube.informer import Informer
@@ -184,12 +186,9 @@ class Observer:
         client = Client(self._host.net, address)
         await self._wait_readiness(node, client, ready=True)
         while True:
-            async with trio.open_nursery() as nursery:
-                for informer in informers:
-                    nursery.start_soon(informer.run)
+            async with background(*(informer.run for informer in informers)):
                 await self._wait_readiness(node, client, ready=False)
                 await self._wait_readiness(node, client, ready=True)
-                nursery.cancel_scope.cancel()
             await api.reset()
 
     async def _wait_readiness(self, node: str, client: Client, *, ready: bool) -> None:
@@ -207,7 +206,7 @@ class Observer:
         engine, tracker = self._plan.balancer, BackendTracker()
         polls: Counter[tuple[str, float]] = Counter()  # with open connections, by backend and time of its ejection
         while True:
-            body = await _get(client, engine.statistics_path)
+            body = await fetch(client, "GET", engine.statistics_path, timeout_s=_TIMEOUT_S)
             self._set_blind("load-balancer", blind=not body)
             backends, statistics = engine.parse(body) if body else ({}, None)
             if statistics is not None:
@@ -306,12 +305,3 @@ def _holder(lease: Object | None) -> str:
 def _ready(obj: Object) -> Literal["True", "False", "Unknown"]:
     status = condition_status(obj, "Ready")
     return "True" if status == "True" else "False" if status == "False" else "Unknown"
-
-
-async def _get(client: Client, path: str) -> bytes:
-    """The body of a response. Empty if the request failed."""
-    try:
-        response = await client.request("GET", path, timeout_s=_TIMEOUT_S)
-    except HttpError:
-        return b""
-    return response.body if response.status == 200 else b""

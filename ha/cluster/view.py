@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from contextlib import aclosing
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 import trio
 
+from ha.concurrency import gather
 from ha.etcd.api import HashResult
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import EtcdError
@@ -50,15 +52,21 @@ class _StatusResponse(msgspec.Struct):
     isLearner: bool = False  # noqa: N815
 
 
-async def member_status(client: Client, *, timeout_s: float) -> MemberStatus | None:
-    """Query the status of a member. None: it did not respond in time."""
+async def fetch(client: Client, method: str, path: str, *, body: bytes = b"", timeout_s: float) -> bytes | None:
+    """Return the body of a response. None: there was none in time, or its status was not 200."""
     try:
-        response = await client.request("POST", "/v3/maintenance/status", body=b"{}", timeout_s=timeout_s)
+        response = await client.request(method, path, body=body, timeout_s=timeout_s)
     except HttpError:
         return None
-    if response.status != 200:
+    return response.body if response.status == 200 else None
+
+
+async def member_status(client: Client, *, timeout_s: float) -> MemberStatus | None:
+    """Query the status of a member. None: it did not respond in time."""
+    body = await fetch(client, "POST", "/v3/maintenance/status", body=b"{}", timeout_s=timeout_s)
+    if body is None:
         return None
-    status = msgspec.json.decode(response.body, type=_StatusResponse)
+    status = msgspec.json.decode(body, type=_StatusResponse)
     return MemberStatus(
         member_id=status.header.member_id,
         leader_id=status.leader,
@@ -69,10 +77,7 @@ async def member_status(client: Client, *, timeout_s: float) -> MemberStatus | N
 
 
 async def is_api_server_ready(client: Client, *, timeout_s: float) -> bool:
-    try:
-        return (await client.request("GET", "/readyz", timeout_s=timeout_s)).status == 200
-    except HttpError:
-        return False
+    return await fetch(client, "GET", "/readyz", timeout_s=timeout_s) is not None
 
 
 class _RaftStatus(msgspec.Struct):
@@ -91,11 +96,8 @@ async def exact_status(client: Client, status: MemberStatus, *, timeout_s: float
     ``EtcdServer.Term``). So a member that was just elected or restarted claims to lead a term that another member
     led. The status of its Raft module, among its exported variables, is consistent.
     """
-    try:
-        response = await client.request("GET", "/debug/vars", timeout_s=timeout_s)
-    except HttpError:
-        return None
-    raft = msgspec.json.decode(response.body, type=_Variables).raft if response.status == 200 else None
+    body = await fetch(client, "GET", "/debug/vars", timeout_s=timeout_s)
+    raft = None if body is None else msgspec.json.decode(body, type=_Variables).raft
     if raft is None:
         return None
     return msgspec.structs.replace(status, term=raft.term, leader_id=str(int(raft.lead, 16)))
@@ -103,11 +105,8 @@ async def exact_status(client: Client, status: MemberStatus, *, timeout_s: float
 
 async def member_digests(client: Client, *, timeout_s: float) -> dict[int, int]:
     """Query the digests of the state that one of our own members has applied, by log index. Empty: no response."""
-    try:
-        response = await client.request("GET", "/debug/digests", timeout_s=timeout_s)
-    except HttpError:
-        return {}
-    return dict(msgspec.json.decode(response.body, type=list[tuple[int, int]])) if response.status == 200 else {}
+    body = await fetch(client, "GET", "/debug/digests", timeout_s=timeout_s)
+    return {} if body is None else dict(msgspec.json.decode(body, type=list[tuple[int, int]]))
 
 
 def leader_of(statuses: Mapping[str, MemberStatus | None]) -> str | None:
@@ -169,15 +168,7 @@ class View:
 
     async def _query(self, query: Callable[[str], Awaitable[_T]]) -> dict[str, _T]:
         """Query all members concurrently. Returns the results by node."""
-        results: dict[str, _T] = {}
-
-        async def run(node: str) -> None:
-            results[node] = await query(node)
-
-        async with trio.open_nursery() as nursery:
-            for node in self._members:
-                nursery.start_soon(run, node)
-        return {node: results[node] for node in self._members}
+        return dict(zip(self._members, await gather(query, self._members), strict=True))
 
     async def etcd_leader(self, *, within_s: float = 10.0) -> str:
         """Wait for an etcd leader, and return its node. Raises NoLeaderSeenError.
@@ -221,10 +212,9 @@ class View:
     async def _lease_holder(self, api_server: Address, name: str) -> str | None:
         client = KubeClient(self._host.net, api_server, user_agent="ha-view", timeout_s=self._timeout_s)
         try:
-            lease = await client.get(LEASE, name, "kube-system")
+            async with aclosing(client):
+                lease = await client.get(LEASE, name, "kube-system")
         except (HttpError, ApiError):
             return None
-        finally:
-            await client.aclose()
         identity = lease.get("spec", {}).get("holderIdentity") or ""
         return lease_holder(identity, self._plan.role("control-plane"))

@@ -7,18 +7,19 @@ result from the recording.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
+from functools import partial
 from math import inf
 from pathlib import Path
 from typing import Protocol
 
 import msgspec
-import trio
 
 from ha.chaos import Injector
 from ha.check.load import TimerSample
 from ha.check.violation import Violation
+from ha.concurrency import background
 from ha.experiment import environment
 from ha.experiment.failures import unwrapped_errors
 from ha.experiment.liveness import wait_serving
@@ -95,11 +96,12 @@ async def execute(
     """
     topology, nodes = scenario.topology, list(scenario.topology.node_roles)
     timers: list[TimerSample] = []
+    sample = partial(sample_timers, lambda late_s: timers.append(TimerSample(recording.now_s(), late_s)))
     try:
         with unwrapped_errors():
             # Virtual time has no late timers, and another task would change the simulation.
             async with (
-                _sampled_timers(timers, recording) if is_real_time else nullcontext(),
+                background(sample) if is_real_time else nullcontext(),
                 open_world(nodes=nodes, directory=recording.directory, seed=seed, network=topology.network) as world,
             ):
                 running = system.deploy(world, topology, str(seed), [scenario.experiment])
@@ -110,15 +112,6 @@ async def execute(
             raise
         raise type(error)(f"the machine is too busy ({busy}): {error}") from error
     return msgspec.structs.replace(observed, timers=timers)
-
-
-@asynccontextmanager
-async def _sampled_timers(samples: list[TimerSample], recording: Recording) -> AsyncIterator[None]:
-    """Measure in the background how late timers of this process fire."""
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(sample_timers, lambda late_s: samples.append(TimerSample(recording.now_s(), late_s)))
-        yield
-        nursery.cancel_scope.cancel()
 
 
 class _Run:

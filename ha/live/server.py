@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import aclosing, contextmanager
 from functools import partial
 from hmac import compare_digest
 from ipaddress import ip_address
@@ -32,6 +32,7 @@ import trio
 
 from ha.cluster.plan import Plan
 from ha.cluster.ports import METRICS
+from ha.concurrency import background
 from ha.experiment.manual_faults import ManualFaults
 from ha.http import Client, HttpError, Log, Request, Response, Send, StreamingResponse, serve
 from ha.live import report, view
@@ -150,12 +151,11 @@ class Server:
         """Observe the cluster and render the page while one is open."""
         while True:
             await self._opened.wait()
-            async with trio.open_nursery() as nursery:
+            async with background() as nursery:
                 if observe is not None:
                     self._seen.restart(self._now_s())
                     nursery.start_soon(observe)
                 await self._render_until_closed()
-                nursery.cancel_scope.cancel()
 
     async def _render_until_closed(self) -> None:
         rendered, closed_s = None, 0.0
@@ -310,11 +310,10 @@ def _text(status: int, text: str) -> Response:
 async def _metrics(client: Client) -> str:
     """What a component exports now, without the buckets of histograms."""
     try:
-        response = await client.request("GET", "/metrics", timeout_s=_METRICS_TIMEOUT_S)
+        async with aclosing(client):
+            response = await client.request("GET", "/metrics", timeout_s=_METRICS_TIMEOUT_S)
     except HttpError as error:
         return f"no response: {error}"
-    finally:
-        await client.aclose()
     if response.status != 200:
         return f"no metrics: HTTP status {response.status}"
     lines = response.body.decode().splitlines()

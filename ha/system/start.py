@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 
 import trio
 
+from ha.concurrency import background
 from ha.history import ComponentExit
 from ha.system.protocols import EventLog, Running
 from ha.world import Host, World
@@ -35,7 +36,7 @@ async def bring_up(
     Yields a host with the name `client` and the credentials of the system. With a `log`, the system is observed.
     """
     supervisor = running.supervisor
-    async with supervisor.world.client(client, running.credentials) as host, trio.open_nursery() as nursery:
+    async with supervisor.world.client(client, running.credentials) as host, background() as nursery:
         await nursery.start(supervisor.supervise)
         if log is not None:
             nursery.start_soon(_record_exits, supervisor.world, log)
@@ -43,7 +44,6 @@ async def bring_up(
         await supervisor.boot_all()
         await running.wait_ready(host, timeout_s=running.ready_limit_s, on_wait=on_wait)
         yield host
-        nursery.cancel_scope.cancel()
 
 
 async def poll_ready(

@@ -17,6 +17,7 @@ from math import inf
 import msgspec
 import trio
 
+from ha.concurrency import gather
 from ha.history.result import NodeRecord
 from ha.world import Evidence, HoldKind, Holds, NotAttestedError, ProcessInfo, Signal, World
 
@@ -64,9 +65,7 @@ class Supervisor:
 
     async def boot_all(self) -> None:
         """Boot all nodes concurrently."""
-        async with trio.open_nursery() as nursery:
-            for node in self.nodes:
-                nursery.start_soon(self.boot, node)
+        await gather(self.boot, self.nodes)
 
     async def power_off(self, node: str) -> Evidence:
         """Kill all processes of a node at once, as a power failure does."""

@@ -6,10 +6,12 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Protocol
+from itertools import chain
+from typing import Protocol, TypeVar
 
 import trio
 
+from ha.concurrency import gather
 from ha.history import Operation
 from ha.history.watch import WatchRecord
 from ha.spec import Workload
@@ -17,15 +19,16 @@ from ha.workload.pacing import Arrivals
 from ha.workload.recorder import Recorder
 from ha.world import Host
 
+T = TypeVar("T")
 PATIENCE_S = 60.0
 
 
 class Driver(Protocol):
-    """Runs one workload. The methods are called once each, in this order."""
+    """Runs one workload. The methods are called once each, in this order. Subclasses must define only `run`."""
 
     async def set_up(self) -> None:
         """Create what the clients need. Raises NotSetUpError."""
-        ...
+        return
 
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
         """Send requests until `until` is set and all of them have ended. Never raises for errors of the cluster."""
@@ -33,7 +36,7 @@ class Driver(Protocol):
 
     async def read_back(self) -> Sequence[Operation]:
         """Read all data that was written, after the cluster has healed. The reads are recorded and returned."""
-        ...
+        return []
 
 
 class NotSetUpError(Exception):
@@ -132,19 +135,12 @@ class LoadGenerator:
 
         The reads are recorded, and returned for the check of durability.
         """
-        final: list[Operation] = []
+        reads = await self._with_all(lambda driver: driver.read_back())
+        return sorted(chain.from_iterable(reads), key=lambda read: (read.workload, read.key))
 
-        async def one(driver: Driver) -> None:
-            final.extend(await driver.read_back())
-
-        await self._with_all(one)
-        return sorted(final, key=lambda read: (read.workload, read.key))
-
-    async def _with_all(self, work: Callable[[Driver], Awaitable[None]]) -> None:
+    async def _with_all(self, work: Callable[[Driver], Awaitable[T]]) -> list[T]:
         try:
-            async with trio.open_nursery() as nursery:
-                for driver in self._drivers.values():
-                    nursery.start_soon(work, driver)
+            return await gather(work, self._drivers.values())
         finally:
             self._recorder.flush()
 

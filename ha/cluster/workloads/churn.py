@@ -18,6 +18,7 @@ from ha.cluster.workloads.configmaps import NAMESPACE
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.deployment import PAUSE
 from ha.cluster.workloads.pods import PodWorkload
+from ha.concurrency import background
 from ha.kube.kinds import POD, SERVICE, Object
 from ha.kube.quantity import parse_quantity
 from ha.workload.pacing import Arrivals
@@ -58,10 +59,8 @@ class Churn(PodWorkload):
                 await self._create()
                 await self._api.delete(POD, self._pods.popleft())
 
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(replace_pods)
+        async with background(replace_pods):
             await until.wait()
-            nursery.cancel_scope.cancel()
 
     async def _create(self) -> None:
         app, number = self._context.name, next(self._numbers)

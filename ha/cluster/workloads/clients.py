@@ -6,7 +6,8 @@ never retries a request: the next attempt is a new operation.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from itertools import count
 
 import trio
@@ -16,9 +17,10 @@ from ha.history import Operation, OperationType
 from ha.history.store import StoreCall, StoreRequest
 from ha.http import Client as HttpClient
 from ha.http import HttpError, Response
+from ha.workload import Context
 from ha.workload.pacing import Backoff
-from ha.workload.recorder import Recorder, Reply
-from ha.world import Address, Host, Random
+from ha.workload.recorder import Reply
+from ha.world import Address, Random
 
 _HEADERS: Mapping[str, str] = {"content-type": "application/json", "accept": "application/json"}
 
@@ -35,25 +37,15 @@ class Connection:
     `max_idle` 0: each request opens a connection.
     """
 
-    def __init__(
-        self,
-        workload: str,
-        number: int,
-        *,
-        host: Host,
-        server: Address,
-        recorder: Recorder,
-        timeout_s: float,
-        max_idle: int = 1,
-    ) -> None:
-        self.workload = workload
+    def __init__(self, context: Context, number: int, server: Address, *, max_idle: int = 1) -> None:
+        self.workload = context.name
         self.number = number
-        self.random = Random(host.random.getrandbits(64))
-        self._recorder = recorder
+        self.random = Random(context.host.random.getrandbits(64))
+        self._recorder = context.recorder
         self._backoff = Backoff(self.random)
-        self._host = host
+        self._host = context.host
         self._server = server
-        self._timeout_s = timeout_s
+        self._timeout_s = context.timeout_s
         self._max_idle = max_idle
         self._http = self._connect()
         self._values = count()
@@ -86,9 +78,12 @@ class Connection:
         old, self._http = self._http, self._connect()
         await old.aclose()
 
-    async def _send(self, method: str, target: str, body: bytes) -> Response:
-        """Raises HttpError."""
-        return await self._http.request(method, target, body=body, headers=_HEADERS, timeout_s=self._timeout_s)
+    async def _send(self, method: str, target: str, body: bytes, interpret: Callable[[Response], Reply]) -> Reply:
+        try:
+            response = await self._http.request(method, target, body=body, headers=_HEADERS, timeout_s=self._timeout_s)
+        except HttpError as error:
+            return unanswered(error)
+        return interpret(response)
 
     def _begin(
         self,
@@ -136,10 +131,7 @@ class ApiClient(Connection):
         """Read a key with a consistent list, and record it as a read."""
         request = configmaps.list_call(key)
         begun = self._begin("read", key)
-        try:
-            reply = configmaps.interpret_list(await self._send(request.method, request.target, request.body))
-        except HttpError as error:
-            reply = unanswered(error)
+        reply = await self._send(request.method, request.target, request.body, configmaps.interpret_list)
         return await self._complete(begun, reply)
 
     async def ensure_namespace(self) -> str | None:
@@ -150,28 +142,14 @@ class ApiClient(Connection):
         return None if exists else f"namespace: {reply.error}"
 
     async def _request(self, type_: OperationType, request: configmaps.Call) -> Reply:
-        try:
-            response = await self._send(request.method, request.target, request.body)
-        except HttpError as error:
-            return unanswered(error)
-        return configmaps.interpret(type_, response)
+        return await self._send(request.method, request.target, request.body, partial(configmaps.interpret, type_))
 
 
 class StoreClient(Connection):
     """A client of one etcd member. It stays with that member, so deposed and isolated leaders get requests as well."""
 
-    def __init__(
-        self,
-        workload: str,
-        number: int,
-        *,
-        host: Host,
-        member: str,
-        server: Address,
-        recorder: Recorder,
-        timeout_s: float,
-    ) -> None:
-        super().__init__(workload, number, host=host, server=server, recorder=recorder, timeout_s=timeout_s)
+    def __init__(self, context: Context, number: int, member: str, server: Address) -> None:
+        super().__init__(context, number, server)
         self.member = member
 
     async def invoke(self, request: StoreRequest) -> Operation:
@@ -179,9 +157,6 @@ class StoreClient(Connection):
         key, type_ = store_calls.key_of(request), store_calls.type_of(request)
         call = StoreCall(member=self.member, request=request)
         begun = self._begin(type_, key, store=call)
-        try:
-            response = await self._send("POST", store_calls.path(request), store_calls.body(request))
-            reply = store_calls.interpret(request, response)
-        except HttpError as error:
-            reply = unanswered(error)
+        interpret = partial(store_calls.interpret, request)
+        reply = await self._send("POST", store_calls.path(request), store_calls.body(request), interpret)
         return await self._complete(begun, reply)

@@ -10,6 +10,7 @@ from typing import TypeVar
 import trio
 
 from ha.cluster.workloads.clients import ApiClient, Connection, StoreClient
+from ha.concurrency import gather
 from ha.history import Operation
 from ha.kube.client import KubeClient
 from ha.workload import Arrivals, Context
@@ -31,17 +32,7 @@ class ClusterContext(Context):
 
     def api_clients(self) -> list[ApiClient]:
         """Return the clients of the workload."""
-        return [
-            ApiClient(
-                self.name,
-                number,
-                host=self.host,
-                server=self.endpoint,
-                recorder=self.recorder,
-                timeout_s=self.timeout_s,
-            )
-            for number in range(self.spec.clients)
-        ]
+        return [ApiClient(self, number, self.endpoint) for number in range(self.spec.clients)]
 
     def kube_client(self) -> KubeClient:
         """Return a client of the API whose requests are not recorded."""
@@ -50,15 +41,7 @@ class ClusterContext(Context):
     def store_client(self, number: int) -> StoreClient:
         """Return a new client of an etcd member. Consecutive numbers get consecutive members."""
         member = list(self.members)[number % len(self.members)]
-        return StoreClient(
-            self.name,
-            number,
-            host=self.host,
-            member=member,
-            server=self.members[member],
-            recorder=self.recorder,
-            timeout_s=self.timeout_s,
-        )
+        return StoreClient(self, number, member, self.members[member])
 
     @property
     def endpoint(self) -> Address:
@@ -76,9 +59,7 @@ async def for_each(clients: Sequence[C], work: Callable[[C], Awaitable[None]]) -
         finally:
             await client.disconnect()
 
-    async with trio.open_nursery() as nursery:
-        for client in clients:
-            nursery.start_soon(one, client)
+    await gather(one, clients)
 
 
 async def take_turns(

@@ -5,11 +5,14 @@ It records no operations. The observer of the cluster sees the evicted Pods, and
 
 from __future__ import annotations
 
+from functools import partial
+
 import trio
 
 import ha
 from ha.cluster.workloads.deployment import manifest
 from ha.cluster.workloads.pods import PodWorkload
+from ha.concurrency import background, gather
 from ha.kube.kinds import DEPLOYMENT, POD_DISRUPTION_BUDGET
 from ha.workload.pacing import Arrivals
 
@@ -22,10 +25,8 @@ class Eviction(PodWorkload):
         await self._api.set_up(self._deploy)
 
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._drain, arrivals, until)
+        async with background(partial(self._drain, arrivals, until)):
             await until.wait()
-            nursery.cancel_scope.cancel()
 
     async def _deploy(self) -> None:
         name, replicas = self._context.name, self._context.spec.replicas
@@ -38,6 +39,4 @@ class Eviction(PodWorkload):
 
     async def _drain(self, arrivals: Arrivals, until: trio.Event) -> None:
         while await arrivals.wait(until):
-            async with trio.open_nursery() as nursery:
-                for name in await self._api.wait_ready(self._context.name, 1):
-                    nursery.start_soon(self._api.try_evict, name)
+            await gather(self._api.try_evict, await self._api.wait_ready(self._context.name, 1))

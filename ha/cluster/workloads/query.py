@@ -16,6 +16,7 @@ import trio
 from msgspec.structs import replace
 
 from ha.cluster.workloads.context import ClusterContext
+from ha.concurrency import background
 from ha.etcd.api import DeleteRangeRequest, RangeRequest, SortOrder, SortTarget
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import EtcdError
@@ -26,6 +27,7 @@ from ha.kube.errors import ApiError
 from ha.kube.informer import Informer
 from ha.kube.kinds import CONFIG_MAP, Object
 from ha.kube.meta import labels_of
+from ha.workload import Driver
 from ha.workload.pacing import Arrivals
 
 _NAMESPACE = "default"
@@ -34,7 +36,7 @@ _WATCH_S = 0.15
 _BOUNDS = ("revision", "min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision")
 
 
-class Query:
+class Query(Driver):
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         net, timeout_s = context.host.net, context.timeout_s
@@ -42,20 +44,14 @@ class Query:
         self._api = context.kube_client() if context.server else None
         self._queries = _ApiQueries(context, self._api, store) if self._api else _StoreQueries(context, store)
 
-    async def set_up(self) -> None:
-        pass
-
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
         async def send() -> None:
             while await arrivals.wait(until):
                 with suppress(ApiError, EtcdError, HttpError):
                     await self._queries.send()
 
-        async with trio.open_nursery() as nursery:
-            for _ in range(self._context.spec.clients):
-                nursery.start_soon(send)
+        async with background(*[send] * self._context.spec.clients):
             await until.wait()
-            nursery.cancel_scope.cancel()
 
     async def read_back(self) -> Sequence[Operation]:
         await self._store.aclose()

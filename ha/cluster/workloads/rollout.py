@@ -14,6 +14,7 @@ import trio
 
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.pods import PodWorkload
+from ha.concurrency import background
 from ha.history import Operation, OperationType
 from ha.kube.kinds import DEPLOYMENT, POD
 from ha.workload.pacing import Arrivals
@@ -34,7 +35,7 @@ class Rollout(PodWorkload):
         await self._api.set_up(partial(self._api.deploy, self._new_name()))
 
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
-        async with trio.open_nursery() as nursery:
+        async with background() as nursery:
 
             async def roll_out(name: str) -> None:
                 await self._api.deploy(name)
@@ -42,7 +43,6 @@ class Rollout(PodWorkload):
 
             clients = self._context.spec.clients
             await _operate(self._context, "rollout", self._new_name, roll_out, arrivals, until, clients=clients)
-            nursery.cancel_scope.cancel()
 
     async def read_back(self) -> Sequence[Operation]:
         """Delete the Deployments that still exist."""

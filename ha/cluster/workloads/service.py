@@ -12,14 +12,14 @@ from itertools import cycle
 import trio
 
 import ha
-from ha.cluster.workloads.clients import Connection, unanswered
+from ha.cluster.workloads.clients import Connection
 from ha.cluster.workloads.configmaps import NAMESPACE
 from ha.cluster.workloads.context import ClusterContext, for_each, retry, take_turns
 from ha.cluster.workloads.pods import PodClient
 from ha.history import Operation
-from ha.http import HttpError
+from ha.http import Response
 from ha.kube.kinds import SERVICE, Object
-from ha.workload import NotSetUpError
+from ha.workload import Driver, NotSetUpError
 from ha.workload.pacing import Arrivals
 from ha.workload.recorder import Reply
 from ha.world import Address
@@ -33,15 +33,7 @@ class ServiceClient(Connection):
 
     def __init__(self, context: ClusterContext, number: int, nodes: Sequence[Address]) -> None:
         self._nodes = cycle(nodes)
-        super().__init__(
-            context.name,
-            number,
-            host=context.host,
-            server=next(self._nodes),
-            recorder=context.recorder,
-            timeout_s=context.timeout_s,
-            max_idle=0,
-        )
+        super().__init__(context, number, next(self._nodes), max_idle=0)
 
     async def disconnect(self) -> None:
         """Use the next node from now on."""
@@ -51,16 +43,16 @@ class ServiceClient(Connection):
     async def get(self) -> Operation:
         """Perform one operation and record it."""
         begun = self._begin("service", self.workload)
-        try:
-            response = await self._send("GET", "/", b"")
-        except HttpError as error:
-            return await self._complete(begun, unanswered(error))
-        if response.status != 200:
-            return await self._complete(begun, Reply(outcome="fail", error=str(response.status), served=False))
-        return await self._complete(begun, Reply(outcome="ok"))
+        return await self._complete(begun, await self._send("GET", "/", b"", _interpret))
 
 
-class Service:
+def _interpret(response: Response) -> Reply:
+    if response.status != 200:
+        return Reply(outcome="fail", error=str(response.status), served=False)
+    return Reply(outcome="ok")
+
+
+class Service(Driver):
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._clients: list[ServiceClient] = []
@@ -95,9 +87,6 @@ class Service:
 
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
         await take_turns(self._clients, arrivals, ServiceClient.get, until)
-
-    async def read_back(self) -> Sequence[Operation]:
-        return []
 
 
 def _manifest(name: str) -> Object:

@@ -10,8 +10,10 @@ import trio
 
 from ha.cluster.workloads.clients import StoreClient
 from ha.cluster.workloads.context import ClusterContext, for_each, retry, take_turns
+from ha.concurrency import background
 from ha.history import Operation
 from ha.history.store import LeaseKeepAlive, Range, StoreRequest, Version
+from ha.workload import Driver
 from ha.workload.pacing import Arrivals
 
 TTL_S = 3
@@ -41,7 +43,7 @@ def all_keys(workload: str) -> Range:
     return Range(f"{workload}/", f"{workload}0")
 
 
-class StoreDriver:
+class StoreDriver(Driver):
     """`generator` makes the generator of a client for these keys."""
 
     def __init__(
@@ -52,9 +54,6 @@ class StoreDriver:
         self._clients = [context.store_client(number) for number in range(context.spec.clients)]
         self._generators = {client: generator(client, self._keys) for client in self._clients}
 
-    async def set_up(self) -> None:
-        pass
-
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
         await take_turns(self._clients, arrivals, self._turn, until)
 
@@ -63,16 +62,13 @@ class StoreDriver:
         final: list[Operation] = []
         count = len(self._context.members)
         readers = [self._context.store_client(len(self._clients) + number) for number in range(count)]
-        async with trio.open_nursery() as nursery:
-            for client in self._clients:
-                nursery.start_soon(self._keep_lease, client)
+        async with background(*(partial(self._keep_lease, client) for client in self._clients)):
             await for_each(readers[:1], self._wait_expired)
 
             async def read(reader: StoreClient) -> None:
                 await retry(reader, partial(self._read, reader, final), patience_s=self._context.patience_s)
 
             await for_each(readers, read)
-            nursery.cancel_scope.cancel()
         return final
 
     async def _turn(self, client: StoreClient) -> None:

@@ -14,11 +14,13 @@ from msgspec.structs import replace
 
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.watchers import ApiWatcher, Interest, StoreWatcher, Watcher, objects
+from ha.concurrency import background, gather
 from ha.etcd.errors import EtcdError
 from ha.history import Operation
 from ha.http import HttpError
 from ha.kube.errors import ApiError
 from ha.spec import WorkloadType
+from ha.workload import Driver
 from ha.workload.pacing import Arrivals, Backoff
 
 _CATCH_UP_S = 30.0
@@ -32,35 +34,25 @@ _API_WORKLOADS: tuple[WorkloadType, ...] = ("register", "create")
 _ANY_MEMBER, _API = "any member", "API"
 
 
-class Watch:
+class Watch(Driver):
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._watchers = [self._watcher(number) for number in range(context.spec.clients)]
 
-    async def set_up(self) -> None:
-        pass
-
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:  # noqa: ARG002  (see Driver)
-        async with trio.open_nursery() as nursery:
-            for watcher in self._watchers:
-                nursery.start_soon(watcher.run)
+        async with background(*(watcher.run for watcher in self._watchers)):
             await until.wait()
-            nursery.cancel_scope.cancel()
 
     async def read_back(self) -> Sequence[Operation]:
         """Resume every watch until it has reached the revision that the store has now."""
-        async with trio.open_nursery() as nursery:
-            for watcher in self._watchers:
-                nursery.start_soon(self._finish, watcher)
+        await gather(self._finish, self._watchers)
         return []
 
     async def _finish(self, watcher: Watcher) -> None:
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(watcher.run)
+        async with background(watcher.run):
             watcher.required_revision = await self._newest_revision(watcher)
             with trio.move_on_after(_CATCH_UP_S if watcher.has_progress else _CATCH_UP_SILENT_S):
                 await watcher.wait_for_revision(watcher.required_revision)
-            nursery.cancel_scope.cancel()
         await watcher.aclose()
 
     async def _newest_revision(self, watcher: Watcher) -> int:
