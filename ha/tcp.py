@@ -72,18 +72,15 @@ async def relay(net: Network, client: Stream, server: Stream, traffic: Traffic, 
     def count_out(size_bytes: int) -> None:
         traffic.bytes_out += size_bytes
 
-    async def relay_to_server() -> None:
-        result = await net.copy(client, server, count_in)
-        ended.append(server if result == "sink broken" else client)
-        if result != "end" or not await _forward_eof(server):
+    async def forward(source: Stream, sink: Stream, count: Callable[[int], None]) -> None:
+        result = await net.copy(source, sink, count)
+        ended.append(sink if result == "sink broken" else source)
+        if result != "end" or not await _forward_eof(sink):
             nursery.cancel_scope.cancel()
 
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(relay_to_server)
-        result = await net.copy(server, client, count_out)
-        ended.append(client if result == "sink broken" else server)
-        if result != "end" or not await _forward_eof(client):
-            nursery.cancel_scope.cancel()
+        nursery.start_soon(forward, client, server, count_in)
+        await forward(server, client, count_out)
         nursery.cancel_scope.deadline = trio.current_time() + close_timeout_s
     return ended[0] is server
 

@@ -29,7 +29,7 @@ from ha.history import (
 from ha.http import HttpError
 from ha.kube.client import KubeClient
 from ha.kube.conditions import condition_status
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, ENDPOINT_SLICE, ENDPOINTS, NODE, POD, Object
 from ha.kube.meta import is_deleting, labels_of, name_of
 from ha.world import Address, Host, World
@@ -216,12 +216,9 @@ async def _sample_endpoints(client: KubeClient, service: str, at_s: float) -> li
 
 async def _revision(client: KubeClient, name: str) -> int:
     """Return the revision of a ConfigMap, or 0 if it does not exist. Raises HttpError and ApiError."""
-    try:
+    with Tolerating("NotFound"):
         return int((await client.get(CONFIG_MAP, name, NAMESPACE))["metadata"]["resourceVersion"])
-    except ApiError as error:
-        if error.reason == "NotFound":
-            return 0
-        raise
+    return 0
 
 
 def _is_ready(pod: Object, deployment: Object, up: set[str]) -> bool:

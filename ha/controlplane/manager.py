@@ -22,7 +22,7 @@ import trio
 from ha.http import HttpError
 from ha.kube.client import KubeClient
 from ha.kube.custom_kinds import CustomKind, custom_kinds
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.events import EventRecorder
 from ha.kube.informer import Informer
 from ha.kube.kinds import CUSTOM_RESOURCE_DEFINITION, LEASE, PASSIVE_KINDS, PASSIVE_OWNERSHIP, Kind, Object
@@ -75,7 +75,7 @@ class Controller(ABC):
     ) -> None:
         """Delete an object unless it is gone or was replaced by another one of the same name."""
         meta = obj["metadata"]
-        try:
+        with Tolerating(404, 409):
             await self._client.delete(
                 kind,
                 meta["name"],
@@ -84,19 +84,13 @@ class Controller(ABC):
                 grace_period_s=grace_period_s,
                 propagation_policy=propagation_policy,
             )
-        except ApiError as error:
-            if error.status not in (404, 409):
-                raise
 
     async def _patch_metadata(self, kind: Kind, obj: Object, changes: Object) -> None:
         """Change the metadata of an object, if it still exists. Raises ApiError (409) if it has changed."""
         meta = obj["metadata"]
         patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"], **changes}}
-        try:
+        with Tolerating(404):
             await self._client.patch(kind, meta["name"], meta.get("namespace"), patch)
-        except ApiError as error:
-            if error.status != 404:
-                raise
 
 
 class Manager:

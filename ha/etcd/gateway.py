@@ -260,17 +260,14 @@ class Gateway:
         body = {"health": "false" if reason else "true", "reason": reason}
         return Response(503 if reason else 200, orjson.dumps(body), _TEXT)
 
-    async def _version(self, request: Request) -> Response:
-        del request
+    async def _version(self, _request: Request) -> Response:
         return Response(200, orjson.dumps({"etcdserver": ETCD_VERSION, "etcdcluster": ETCD_VERSION}))
 
-    async def _digests(self, request: Request) -> Response:
+    async def _digests(self, _request: Request) -> Response:
         """Digests of the applied log, to compare members. etcd has no such endpoint."""
-        del request
         return Response(200, orjson.dumps(self._service.digests))
 
-    async def _metrics(self, request: Request) -> Response:
-        del request
+    async def _metrics(self, _request: Request) -> Response:
         metrics = Metrics()
         metrics.process(self._host)
         _add_server_metrics(metrics, self._service)

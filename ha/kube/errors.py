@@ -262,3 +262,16 @@ def resource_version_too_large(requested: int, current: int) -> ApiError:
         "retryAfterSeconds": 1,
     }
     return ApiError(504, "Timeout", f"Timeout: Too large resource version: {requested}, current: {current}", details)
+
+
+class Tolerating:
+    """A context that suppresses an ApiError with one of these statuses or reasons."""
+
+    def __init__(self, *expected: int | str) -> None:
+        self._expected = expected
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> bool:
+        return isinstance(error, ApiError) and (error.status in self._expected or error.reason in self._expected)

@@ -12,8 +12,9 @@ Each module has the mutants of one part of the cluster, as functions that return
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypeAlias
 
 from ha.spec import MutantName
@@ -60,26 +61,10 @@ def registry() -> dict[MutantName, Mutant]:
 @contextmanager
 def planted(name: MutantName | None) -> Iterator[None]:
     """Plant a mutant in this process, and remove it afterwards. None plants nothing."""
-    if name is None:
+    with ExitStack() as stack:
+        for owner, key, replacement in [] if name is None else registry()[name].patches():
+            is_table = isinstance(owner, dict)
+            put = owner.__setitem__ if is_table else partial(setattr, owner)
+            stack.callback(put, key, (owner if is_table else vars(owner))[key])
+            put(key, replacement)
         yield
-        return
-    patches = list(registry()[name].patches())
-    originals = [(owner, key, _get(owner, key)) for owner, key, _ in patches]
-    try:
-        for owner, key, replacement in patches:
-            _set(owner, key, replacement)
-        yield
-    finally:
-        for owner, key, original in originals:
-            _set(owner, key, original)
-
-
-def _get(owner: Any, key: Any) -> Any:  # noqa: ANN401  (any object can be patched)
-    return owner[key] if isinstance(owner, dict) else vars(owner)[key]
-
-
-def _set(owner: Any, key: Any, value: Any) -> None:  # noqa: ANN401
-    if isinstance(owner, dict):
-        owner[key] = value
-    else:
-        setattr(owner, key, value)

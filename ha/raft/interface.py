@@ -12,6 +12,7 @@ from typing import Literal, Protocol, TypeAlias
 import msgspec
 import trio
 
+from ha.concurrency import gather
 from ha.metrics import Histogram, exponential_buckets
 from ha.raft.errors import NoLeaderError, RaftError
 from ha.world import Host
@@ -110,18 +111,14 @@ class Engine(ABC):
 
     async def propose_all(self, commands: Sequence[bytes]) -> list[object]:
         """Propose independent commands concurrently. Return the result or the RaftError of each."""
-        results: list[object] = [None] * len(commands)
 
-        async def propose(i: int) -> None:
+        async def propose(command: bytes) -> object:
             try:
-                results[i] = await self.propose(commands[i])
+                return await self.propose(command)
             except RaftError as error:
-                results[i] = error
+                return error
 
-        async with trio.open_nursery() as nursery:
-            for i in range(len(commands)):
-                nursery.start_soon(propose, i)
-        return results
+        return await gather(propose, commands)
 
     @abstractmethod
     async def read_barrier(self) -> None:

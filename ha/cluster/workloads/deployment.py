@@ -16,7 +16,7 @@ from ha.cluster.workloads.configmaps import NAMESPACE as WORKLOAD_NAMESPACE
 from ha.cluster.workloads.context import ClusterContext
 from ha.history import Operation
 from ha.http import HttpError
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import DEPLOYMENT, NAMESPACE, STATEFUL_SET, Kind, Object
 from ha.workload import NotSetUpError
 from ha.workload.pacing import Arrivals, Backoff
@@ -65,11 +65,8 @@ class Deployment:
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": WORKLOAD_NAMESPACE}}
         workload = {**manifest(self._name, self._context.spec.replicas), "kind": self.kind.kind}
         for kind, body in ((NAMESPACE, namespace), (self.kind, workload)):
-            try:
+            with Tolerating("AlreadyExists"):
                 await self._client.create(kind, body)
-            except ApiError as error:
-                if error.reason != "AlreadyExists":
-                    raise
 
     async def _wait_ready(self) -> None:
         """Raises ApiError or HttpError if the watch fails."""

@@ -15,7 +15,7 @@ from ha.cluster.workloads.deployment import PAUSE, manifest
 from ha.history import Operation
 from ha.http import HttpError
 from ha.kube.conditions import condition_status
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import DEPLOYMENT, NAMESPACE, NODE, POD, Kind, Object
 from ha.kube.meta import is_deleting, labels_of, name_of
 from ha.workload import NotSetUpError
@@ -60,11 +60,8 @@ class PodClient:
         """Create an object unless it exists, and return it."""
 
         async def request() -> Object:
-            try:
+            with Tolerating("AlreadyExists"):
                 return await self._client.create(kind, body)
-            except ApiError as error:
-                if error.reason != "AlreadyExists":
-                    raise
             return await self._client.get(kind, name_of(body), body["metadata"].get("namespace"))
 
         return await self._repeat(request)
@@ -73,11 +70,8 @@ class PodClient:
         """Delete an object if it exists."""
 
         async def request() -> None:
-            try:
+            with Tolerating("NotFound"):
                 await self._client.delete(kind, name, WORKLOAD_NAMESPACE)
-            except ApiError as error:
-                if error.reason != "NotFound":
-                    raise
 
         await self._repeat(request)
 

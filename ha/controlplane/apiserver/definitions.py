@@ -17,7 +17,7 @@ from ha.controlplane.apiserver.served import ServedKinds
 from ha.controlplane.apiserver.strategies.custom import CLEANUP
 from ha.kube.conditions import with_condition
 from ha.kube.custom_kinds import custom_kinds
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import CUSTOM_RESOURCE_DEFINITION, Object
 from ha.kube.meta import is_deleting, name_of, timestamp, uid_of
 
@@ -97,11 +97,8 @@ class Definitions:
             strategy, cache = self._registry.strategies[kind], self._cache.caches[kind]
             for entry in list(cache.scan()):
                 namespace, _, name = entry.path.rpartition("/")
-                try:
+                with Tolerating(404):
                     await self._deletion.delete(strategy, namespace or None, name, DeleteOptions())
-                except ApiError as error:
-                    if error.status != 404:
-                        raise
             if cache.size or self._cache.caches.get(kind) is not cache:
                 return False
 
@@ -120,11 +117,8 @@ class Definitions:
 
     async def _update(self, definition: Object, transform: Callable[[Object], Object]) -> None:
         strategy = self._registry.strategies[CUSTOM_RESOURCE_DEFINITION]
-        try:
+        with Tolerating(404):
             await self._registry.update(strategy, None, name_of(definition), transform, part="all")
-        except ApiError as error:
-            if error.status != 404:
-                raise
 
 
 def _names(names: Object) -> Iterator[str]:

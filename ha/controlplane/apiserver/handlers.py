@@ -52,7 +52,7 @@ from ha.controlplane.apiserver.subresources import (
 from ha.controlplane.apiserver.watching import Watches
 from ha.http import Request, Response, StreamingResponse, Tunnel
 from ha.kube import errors
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import API_SERVICE, BINDING, NAMESPACE, TOKEN_REQUEST, Kind, Object
 from ha.kube.meta import labels_of, timestamp
 from ha.kube.patch import PatchSyntaxError
@@ -229,7 +229,7 @@ class Handlers:
             except ApiError as error:
                 if error.status != 404 or route.subresource:
                     raise
-            try:
+            with Tolerating("AlreadyExists"):
                 result = await self._registry.create(
                     strategy,
                     route.namespace,
@@ -238,9 +238,6 @@ class Handlers:
                     dry_run=_dry_run(request),
                 )
                 return self._respond(request, strategy, result)
-            except ApiError as error:
-                if error.reason != "AlreadyExists":
-                    raise
 
     async def _apply_scale(self, request: Request, strategy: Strategy, route: Route, decoder: Decoder) -> Response:
         """Handle server-side apply of a Scale: apply only its replica count to the workload."""
@@ -336,13 +333,10 @@ class Handlers:
         listed = await self._reader.list(strategy, route.namespace, options)
         for entry in listed.entries:
             namespace, _, name = entry.path.rpartition("/")
-            try:
+            with Tolerating(404):
                 await self._deletion.delete(
                     strategy, namespace or None, name, delete, self._access.admission(request, route)
                 )
-            except ApiError as error:
-                if error.status != 404:
-                    raise
         return json_response(request, self._represent(request, route.kind, is_list=True).encode_list(listed))
 
     def _respond(self, request: Request, strategy: Strategy, result: WriteResult) -> Response:

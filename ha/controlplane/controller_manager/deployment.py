@@ -13,7 +13,7 @@ from ha.controlplane.controller_manager.replica_set import wanted_replicas
 from ha.controlplane.controller_manager.revisions import template_hash
 from ha.controlplane.controller_manager.rollout import Size, conditions, limits, next_sizes, replica_counts
 from ha.controlplane.manager import Controller, Key
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import DEPLOYMENT, POD, REPLICA_SET, Kind, Object
 from ha.kube.meta import (
     annotations_of,
@@ -125,11 +125,8 @@ class DeploymentController(Controller):
                 "template": template,
             },
         }
-        try:
+        with Tolerating(409):
             return await self._client.create(REPLICA_SET, replica_set)
-        except ApiError as error:
-            if error.status != 409:
-                raise
         return await self._resolve_collision(deployment, replica_set)
 
     async def _resolve_collision(self, deployment: Object, replica_set: Object) -> Object:

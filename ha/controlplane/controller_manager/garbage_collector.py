@@ -24,7 +24,7 @@ from collections.abc import Iterable
 
 from ha.controlplane.manager import Context, Controller, Key
 from ha.kube.custom_kinds import custom_kinds
-from ha.kube.errors import ApiError
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import (
     CONFIG_MAP,
     CUSTOM_RESOURCE_DEFINITION,
@@ -137,13 +137,10 @@ class GarbageCollector(Controller):
         kind = self._kind_of(owner)
         if kind is None:
             return True  # an unknown kind: never delete its dependents
-        try:
+        with Tolerating(404):
             shown = await self._client.get(kind, owner["name"], namespace if kind.namespaced else None)
-        except ApiError as error:
-            if error.status == 404:
-                return False
-            raise
-        return uid_of(shown) == str(owner["uid"])
+            return uid_of(shown) == str(owner["uid"])
+        return False
 
     def _kind_of(self, owner: Object) -> Kind | None:
         """Return the kind of an owner reference, or None if it is unknown."""

@@ -32,7 +32,7 @@ from ha.controlplane.controller_manager.pod_failure_policy import match_failure
 from ha.controlplane.controller_manager.pod_owner import BURST, PodOwnerController, is_active, names_of
 from ha.controlplane.manager import Context, Key
 from ha.kube.conditions import condition, condition_status, with_condition
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import JOB, POD, Object
 from ha.kube.meta import (
     controller_of,
@@ -241,11 +241,8 @@ class JobController(PodOwnerController):
     async def _untrack(self, pod: Object) -> None:
         """Remove the finalizer."""
         finalizers = [f for f in pod["metadata"].get("finalizers") or [] if f != FINALIZER]
-        try:
+        with Tolerating(404):
             await self._patch_pod(pod, {"finalizers": finalizers or None})
-        except ApiError as error:
-            if error.status != 404:
-                raise
 
     async def _expire(self, job: Object) -> float | None:
         """Delete a finished Job after its time to live. Return the seconds until then."""

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from ha.controlplane.manager import Controller, Key
 from ha.kube.custom_kinds import custom_kinds
-from ha.kube.errors import ApiError
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import CUSTOM_RESOURCE_DEFINITION, KINDS, NAMESPACE, Kind, Object
 from ha.kube.meta import is_deleting
 
@@ -40,11 +40,8 @@ class NamespaceController(Controller):
         if _FINALIZER not in finalizers:
             return None
         spec = {**spec, "finalizers": [f for f in finalizers if f != _FINALIZER]}
-        try:
+        with Tolerating(404):
             await self._client.update(NAMESPACE, {**namespace, "spec": spec}, subresource="finalize")
-        except ApiError as error:
-            if error.status != 404:
-                raise
         return None
 
     async def _empty(self, kind: Kind, namespace: str) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ha.controlplane.manager import Context, Controller, Key
-from ha.kube.errors import ApiError
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import CONFIG_MAP, NAMESPACE, SERVICE_ACCOUNT, Kind, Object
 from ha.kube.meta import is_deleting
 
@@ -42,16 +42,8 @@ class NamespaceDefaultsController(Controller):
 
     async def _ensure(self, kind: Kind, obj: Object, namespace: str) -> None:
         """Create an object unless it exists. The API server may answer the first request from its cache."""
-        try:
+        with Tolerating(404):
             await self._client.get(kind, obj["metadata"]["name"], namespace, resource_version="0")
-        except ApiError as error:
-            if error.status != 404:
-                raise
-            await self._create(kind, obj, namespace)
-
-    async def _create(self, kind: Kind, obj: Object, namespace: str) -> None:
-        try:
+            return
+        with Tolerating("AlreadyExists"):
             await self._client.create(kind, obj, namespace)
-        except ApiError as error:
-            if error.reason != "AlreadyExists":
-                raise

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from ha.controlplane.manager import Controller, Key
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Kind, Object
 from ha.kube.meta import annotations_of, is_deleting, name_of, object_key, uid_of
 from ha.kube.volumes import (
@@ -250,12 +250,9 @@ class PersistentVolumeController(Controller):
         self, kind: Kind, name: str, namespace: str | None = None, *, cached: bool = False
     ) -> Object | None:
         """Return an object, or None if it does not exist. With `cached`, the server may respond from its cache."""
-        try:
+        with Tolerating(404):
             return await self._client.get(kind, name, namespace, resource_version="0" if cached else None)
-        except ApiError as error:
-            if error.status != 404:
-                raise
-            return None
+        return None
 
     async def _set_phase(self, volume: Object, phase: str, message: str | None = None) -> Object:
         if (volume.get("status") or {}).get("phase") == phase:

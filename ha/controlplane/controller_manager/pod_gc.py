@@ -11,7 +11,7 @@ from collections.abc import Iterable
 import trio
 
 from ha.controlplane.manager import Context, Controller, Key
-from ha.kube.errors import ApiError
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import NODE, POD, Kind, Object
 from ha.kube.meta import is_deleting, object_key
 
@@ -59,10 +59,7 @@ class PodGarbageCollector(Controller):
         return True
 
     async def _exists(self, node: str) -> bool:
-        try:
+        with Tolerating(404):
             await self._client.get(NODE, node)
-        except ApiError as error:
-            if error.status == 404:
-                return False
-            raise
-        return True
+            return True
+        return False

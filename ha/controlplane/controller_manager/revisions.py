@@ -13,7 +13,7 @@ from typing import Any
 import orjson
 
 from ha.controlplane.controller_manager.pod_owner import PodOwnerController
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import CONTROLLER_REVISION, Kind, Object
 from ha.kube.meta import annotations_of, controller_of, is_controlled_by, owner_reference
 
@@ -77,11 +77,8 @@ class RevisionedController(PodOwnerController):
             "data": data,
             "revision": number,
         }
-        try:
+        with Tolerating(409):
             return await self._client.create(CONTROLLER_REVISION, revision)
-        except ApiError as error:
-            if error.status != 409:
-                raise
         existing = await self._client.get(CONTROLLER_REVISION, revision["metadata"]["name"], meta["namespace"])
         if controller_of(existing) is None and existing.get("data") == data:  # an earlier owner has orphaned it
             adopted = {**existing["metadata"], "ownerReferences": revision["metadata"]["ownerReferences"]}

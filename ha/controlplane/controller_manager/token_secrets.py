@@ -9,7 +9,7 @@ from base64 import b64encode
 from collections.abc import Iterable
 
 from ha.controlplane.manager import Context, Controller, Key
-from ha.kube.errors import ApiError
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import SECRET, SERVICE_ACCOUNT, Kind, Object
 from ha.kube.meta import annotations_of, object_key, uid_of
 from ha.kube.tokens import ACCOUNT_NAME, LIFETIME_MAX_S, SECRET_TYPE
@@ -50,9 +50,6 @@ class TokenSecretController(Controller):
         return _RECHECK_S
 
     async def _account_uid(self, namespace: str, name: str) -> str | None:
-        try:
+        with Tolerating(404):
             return uid_of(await self._client.get(SERVICE_ACCOUNT, name, namespace))
-        except ApiError as error:
-            if error.status != 404:
-                raise
-            return None
+        return None
