@@ -80,8 +80,13 @@ async def _loaded_cluster(world: World, scenarios: Sequence[Scenario]) -> AsyncI
     """Boot a cluster that supports the faults of all scenarios, and run the clients that write."""
     topology, experiments = scenarios[0].topology, [one.experiment for one in scenarios]
     cluster = Cluster.deploy(world, msgspec.structs.replace(topology, security="none"), "short-round", experiments)
-    async with bring_up(cluster, "load") as host, aclosing(cluster.view(host)) as view, trio.open_nursery() as nursery:
-        loaded = _LoadedCluster(cluster, host, view, experiments[0])
+    async with (
+        bring_up(cluster, "round") as host,
+        world.client("load", cluster.credentials, is_load=True) as load_host,
+        aclosing(cluster.view(host)) as view,
+        trio.open_nursery() as nursery,
+    ):
+        loaded = _LoadedCluster(cluster, host, load_host, view, experiments[0])
         await loaded.load.set_up()
         async with loaded.load.running():
             # Clients connect with their first request, so they get the same warm-up as in a full round.
@@ -93,7 +98,7 @@ async def _loaded_cluster(world: World, scenarios: Sequence[Scenario]) -> AsyncI
 class _LoadedCluster:
     """A running cluster, its clients, and the record of the current failure."""
 
-    def __init__(self, cluster: Cluster, host: Host, view: View, experiment: Experiment) -> None:
+    def __init__(self, cluster: Cluster, host: Host, load_host: Host, view: View, experiment: Experiment) -> None:
         self._cluster = cluster
         self._host = host
         self._view = view
@@ -105,7 +110,7 @@ class _LoadedCluster:
         self.load = LoadGenerator(
             writers,
             cluster.driver,
-            host=host,
+            host=load_host,
             record=self._operations.append,
             record_watch=lambda _: None,
             now_s=trio.current_time,
