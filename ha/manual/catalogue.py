@@ -7,10 +7,10 @@ from functools import cache
 from typing import Any, TypeVar
 
 import msgspec
-from msgspec import inspect
 
 from ha.chaos.injector import describe
-from ha.report.text import GROUPS
+from ha.manual.comparison import table_rows
+from ha.report.text import GROUPS, plural
 from ha.spec import (
     ROLES,
     Benchmark,
@@ -28,6 +28,7 @@ from ha.spec.catalogue import catalogue
 from ha.spec.durations import format_duration
 from ha.spec.faults import FAULT_KINDS, describe_moment
 from ha.spec.load import load, load_topology
+from ha.spec.problems import Problems
 from ha.spec.types import fields_of, is_duration
 
 S = TypeVar("S", Topology, Experiment, Benchmark)
@@ -49,7 +50,7 @@ acknowledged write is lost, the whole cluster recovers. Experiments run in both 
 
 _BENCHMARKS = "Each compares our components with a reference. A missed target gives exit code 1."
 
-_FAMILIES: Mapping[str, str] = {
+_SECTIONS: Mapping[str, str] = {
     "processes": "Nodes and processes",
     "links": "Networks",
     "disks": "Disks",
@@ -76,10 +77,10 @@ def _page() -> Iterator[str]:
     yield from ["- [Benchmarks](#benchmarks)", "", "## Topologies", "", *_topologies(list(_all(Topology)))]
     yield from ["", "## Experiments", "", _EXPERIMENTS, ""]
     experiments = list(_all(Experiment))
-    families = {title: [s for s in experiments if _family(s) == family] for family, title in _FAMILIES.items()}
-    for title, members in families.items():
+    sections = {title: [s for s in experiments if _section(s) == section] for section, title in _SECTIONS.items()}
+    for title, members in sections.items():
         yield f"- {title}: {', '.join(_link(spec.name) for spec in members)}"
-    for title, members in families.items():
+    for title, members in sections.items():
         yield from ["", f"### {title}"]
         for spec in members:
             yield from ["", f"#### {spec.name}", "", *_experiment(spec)]
@@ -103,49 +104,45 @@ def _file(spec: Topology | Experiment | Benchmark) -> str:
 # ---- topologies
 
 
-def _topologies(shapes: Sequence[Topology]) -> Iterator[str]:
+def _topologies(topologies: Sequence[Topology]) -> Iterator[str]:
     yield from ["| | stacked etcd | external etcd |", "|---|---|---|"]
-    for pattern in dict.fromkeys(map(_pattern, sorted(shapes, key=_size))):
+    for pattern in dict.fromkeys(map(_pattern, sorted(topologies, key=_size))):
         cells = [
             ", ".join(
-                _link(s.name) for s in sorted(shapes, key=_size) if (_pattern(s), s.etcd.topology) == (pattern, t)
+                _link(s.name) for s in sorted(topologies, key=_size) if (_pattern(s), s.etcd.topology) == (pattern, t)
             )
             for t in ("stacked", "external")
         ]
         yield f"| {pattern} | {' | '.join(cell or '—' for cell in cells)} |"
-    for shape in sorted(shapes, key=_size):
-        members = shape.count(shape.etcd_role)
-        counts = {role: shape.count(role) for role in ROLES}
-        nodes = ", ".join(_plural(count, _NODES[role]) for role, count in counts.items() if count)
-        spare, engine = (members - 1) // 2, shape.etcd.engine
-        yield from ["", f"### {shape.name}", "", shape.description.strip(), ""]
+    for topology in sorted(topologies, key=_size):
+        members = topology.count(topology.etcd_role)
+        counts = {role: topology.count(role) for role in ROLES}
+        nodes = ", ".join(plural(count, _NODES[role]) for role, count in counts.items() if count)
+        spare, engine = (members - 1) // 2, topology.etcd.engine
+        yield from ["", f"### {topology.name}", "", topology.description.strip(), ""]
         yield f"- nodes: {nodes}"
-        yield f"- etcd: {_plural(members, 'member')}, {spare or 'none'} may fail; engine {engine}"
-        yield f"- timings: {shape.timings_name}"
-        yield f"- file: {_file(shape)}"
+        yield f"- etcd: {plural(members, 'member')}, {spare or 'none'} may fail; engine {engine}"
+        yield f"- timings: {topology.timings_name}"
+        yield f"- file: {_file(topology)}"
 
 
-def _pattern(shape: Topology) -> str:
-    servers = shape.count("control-plane")
+def _pattern(topology: Topology) -> str:
+    servers = topology.count("control-plane")
     if servers == 0:
         return "the store alone"
     if servers > 1:
         return "several control planes, workers"
-    return "one control plane, workers" if shape.count("worker") else "a single node"
+    return "one control plane, workers" if topology.count("worker") else "a single node"
 
 
-def _size(shape: Topology) -> tuple[bool, int, int, int, str]:
+def _size(topology: Topology) -> tuple[bool, int, int, int, str]:
     return (
-        shape.store_alone,
-        shape.count("control-plane") + shape.count("worker"),
-        shape.count(shape.etcd_role),
-        shape.count("etcd"),
-        shape.name,
+        topology.store_alone,
+        topology.count("control-plane") + topology.count("worker"),
+        topology.count(topology.etcd_role),
+        topology.count("etcd"),
+        topology.name,
     )
-
-
-def _plural(count: int, noun: str) -> str:
-    return f"{count} {noun}" + ("s" if count > 1 else "")
 
 
 def _link(name: str) -> str:
@@ -155,7 +152,7 @@ def _link(name: str) -> str:
 # ---- experiments
 
 
-def _family(spec: Experiment) -> str:
+def _section(spec: Experiment) -> str:
     if spec.expect.conviction is not None:
         return "engine"
     kinds = [FAULT_KINDS[fault.fault] for fault in spec.faults]
@@ -179,15 +176,15 @@ def _experiment(spec: Experiment) -> Iterator[str]:
 def _workload(spec: Workload) -> str:
     if spec.type in ("deployment", "stateful-set"):
         scaled = f", scaled {spec.rate_per_s:g} times a second" if spec.rate_per_s else ""
-        return f"{spec.type} of {_plural(spec.replicas, 'Pod')}{scaled}"
+        return f"{spec.type} of {plural(spec.replicas, 'Pod')}{scaled}"
     rate = f", {spec.pace_per_s:g}/s" if spec.pace_per_s else ""
     if spec.type == "churn":
         return f"churn{rate}"
     if spec.type in ("replacement", "eviction"):
-        return f"{spec.type} in a deployment of {_plural(spec.replicas, 'Pod')}{rate}"
+        return f"{spec.type} in a deployment of {plural(spec.replicas, 'Pod')}{rate}"
     keys = f", {spec.keys} {'locks' if spec.type == 'lock' else 'keys'}" if spec.type in _KEYED else ""
     size = f", {spec.value_bytes} bytes each" if spec.type == "put" else ""
-    pods = f", {_plural(spec.replicas, 'Pod')}" if spec.type in ("service", "rollout") else ""
+    pods = f", {plural(spec.replicas, 'Pod')}" if spec.type in ("service", "rollout") else ""
     return f"{spec.clients} {'watchers' if spec.type == 'watch' else spec.type}{rate}{keys}{size}{pods}"
 
 
@@ -234,20 +231,15 @@ def _topology(name: str) -> Topology:
 
 def _obstacles(spec: Experiment, topology: str, engine: Engine) -> Sequence[str]:
     """Why an experiment does not run on a topology with this engine."""
-    shape = _topology(topology)
-    shape = msgspec.structs.replace(shape, etcd=msgspec.structs.replace(shape.etcd, engine=engine))
+    real = _topology(topology)
+    real = msgspec.structs.replace(real, etcd=msgspec.structs.replace(real.etcd, engine=engine))
+    problems = Problems(spec.name)
+    rules.topology(real, problems.report)
+    rules.combination(real, spec, problems.report)
     found: list[str] = []
-
-    def of_topology(field: str, message: str, *, allowed: str = "", near: str = "") -> None:  # noqa: ARG001
-        found.append(f"{field}: {message}")
-
-    def of_both(field: str, message: str, *, allowed: str = "", near: str = "") -> None:  # noqa: ARG001
-        faults = [f for i, f in enumerate(spec.faults) if field.startswith(f"faults[{i}].")]
-        reasons = [f"{fault.fault} {FAULT_KINDS[fault.fault].ours_only}" for fault in faults]
-        found.extend(reasons or [f"{field}: {message}"])
-
-    rules.topology(shape, of_topology)
-    rules.combination(shape, spec, of_both)
+    for problem in problems.found:
+        faults = [f.fault for i, f in enumerate(spec.faults) if problem.field.startswith(f"faults[{i}].")]
+        found += [f"{one} {FAULT_KINDS[one].ours_only}" for one in faults] or [f"{problem.field}: {problem.message}"]
     return found
 
 
@@ -274,16 +266,13 @@ def _table(rows: Sequence[msgspec.Struct]) -> Iterator[str]:
     """One column for each field that a row sets."""
     cells = [{name: show(value) for name, value, show in _fields(row) if value not in (None, [])} for row in rows]
     columns = [name for name, _, _ in _fields(rows[0]) if any(name in row for row in cells)]
-    yield "| " + " | ".join(column.replace("_", " ") for column in columns) + " |"
-    yield "|---" * len(columns) + "|"
-    yield from ("| " + " | ".join(row.get(column, "") for column in columns) + " |" for row in cells)
+    heads = [column.replace("_", " ") for column in columns]
+    return table_rows(heads, ([row.get(column, "") for column in columns] for row in cells))
 
 
 def _fields(spec: msgspec.Struct) -> Iterator[tuple[str, Any, Callable[[Any], str]]]:
     """Name in files, value, and how the value is shown."""
-    info = inspect.type_info(type(spec))
-    assert isinstance(info, inspect.StructType)
-    for field in fields_of(info):
+    for field in fields_of(type(spec)):
         yield field.encode_name, getattr(spec, field.name), format_duration if is_duration(field.type) else _shown
 
 

@@ -133,11 +133,9 @@ def _struct(cls: type[msgspec.Struct], *, base: type[msgspec.Struct] | None = No
     if cls is Timings:
         yield "The fields and their values: [presets of timings](#presets-of-timings)."
         return
-    info = inspect.type_info(cls)
-    assert isinstance(info, inspect.StructType)
     yield from ["", "| field | value | default | meaning |", "|---|---|---|---|"]
     inherited = base.__struct_fields__ if base is not None else ()
-    for field in (field for field in fields_of(info) if field.name not in inherited):
+    for field in (field for field in fields_of(cls) if field.name not in inherited):
         cells = (f"`{field.encode_name}`", _value(field), _default(field), _description(field))
         yield "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |"
 
@@ -181,9 +179,7 @@ def _description(field: inspect.Field) -> str:
 def _parts(cls: type[msgspec.Struct]) -> list[type[msgspec.Struct]]:
     """Return the structs inside a document, in the order of their first use."""
     found: dict[type[msgspec.Struct], None] = {}
-    info = inspect.type_info(cls)
-    assert isinstance(info, inspect.StructType)
-    for field in fields_of(info):
+    for field in fields_of(cls):
         type_ = unwrap(field.type)
         if isinstance(type_, inspect.ListType):
             type_ = unwrap(type_.item_type)
@@ -211,8 +207,6 @@ def _presets() -> Iterator[str]:
     yield from ["", "## Presets of timings", ""]
     yield "`timings: fast`, `timings: upstream`, or a mapping: `{preset: fast, etcd_election: 200ms}`."
     yield from ["", "| field | " + " | ".join(PRESETS) + " | meaning |", "|---" * (len(PRESETS) + 2) + "|"]
-    info = inspect.type_info(Timings)
-    assert isinstance(info, inspect.StructType)
-    for field in info.fields:
+    for field in fields_of(Timings):
         values = [durations.format_duration(getattr(timings, field.name)) for timings in PRESETS.values()]
         yield "| " + " | ".join([f"`{field.name}`", *values, _description(field)]) + " |"

@@ -16,7 +16,7 @@ from ha.report import text
 from ha.report.markup import (
     Markup,
     el,
-    fact_table,
+    fact_columns,
     figure_cells,
     folded,
     footer,
@@ -181,7 +181,7 @@ def _figure_table(table: FigureTable) -> Markup:
 
 def _facts(result: BenchmarkResult) -> Markup:
     place = text.machine_facts(result.machine, result.versions)
-    how = [
+    facts = [
         ("started", result.started),
         ("duration", text.seconds(result.duration_s)),
         ("measure", result.measure),
@@ -192,11 +192,6 @@ def _facts(result: BenchmarkResult) -> Markup:
     return fragment(
         el("p", "Repeat this benchmark:", class_="lead"),
         el("pre", result.repeat),
-        el(
-            "div",
-            el("div", el("h3", "Benchmark"), fact_table(how)),
-            el("div", el("h3", "Machine and versions"), fact_table(place)),
-            class_="columns",
-        ),
+        fact_columns({"Benchmark": facts, "Machine and versions": place}, "columns"),
         folded("Parameters", el("pre", parameters)),
     )

@@ -13,7 +13,7 @@ from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResul
 from ha.report import text
 from ha.report.comparison import Cell, cell, machines, model_note, report_file, runs, timings_note
 from ha.report.comparison_timelines import anchor
-from ha.report.markup import Markup, el, fragment
+from ha.report.markup import Markup, el, fragment, scrolling
 from ha.report.strips import dot_strip
 
 
@@ -41,14 +41,10 @@ def matrix(result: ComparisonResult) -> Markup:
     if any(run.directory for run in result.runs):
         legend += " A number opens the report of that round."
     return fragment(
-        _scrolling(el("table", head, el("tbody", rows), class_="matrix")),
+        scrolling(el("table", head, el("tbody", rows), class_="matrix")),
         el("p", model_note(result)),
         el("p", legend, class_="note"),
     )
-
-
-def _scrolling(content: Markup) -> Markup:
-    return el("div", content, class_="scroll", tabindex="0", role="group", aria_label="Table")
 
 
 def _hosts(topology: ComparedTopology) -> str:
@@ -143,7 +139,7 @@ def other_groups(result: ComparisonResult) -> Markup | None:
     return fragment(
         el("h3", "What else stops"),
         el("p", legend, class_="note"),
-        _scrolling(el("table", head, el("tbody", rows), class_="matrix compact")),
+        scrolling(el("table", head, el("tbody", rows), class_="matrix compact")),
     )
 
 

@@ -47,7 +47,7 @@ from ha.report.markup import (
     Markup,
     asset,
     el,
-    fact_table,
+    fact_columns,
     figure_cells,
     folded,
     footer,
@@ -343,22 +343,11 @@ def _environment(result: ComparisonResult) -> Markup:
         ("commit", result.commit or "unknown"),
     ]
     timings = ((name.replace("_", " "), text.seconds(value)) for name, value in result.timings_s.items())
+    place = text.machine_facts(result.machine, result.versions)
+    tables = {"Comparison": facts, "Machine and versions": place, f"Timings: {result.timings}": list(timings)}
     return fragment(
         el("p", "Data: ", el("a", RESULT, href=RESULT), ", ", el("a", TABLE, href=TABLE)),
-        folded(
-            "Machine, versions and timings",
-            el(
-                "div",
-                el("div", el("h3", "Comparison"), fact_table(facts)),
-                el(
-                    "div",
-                    el("h3", "Machine and versions"),
-                    fact_table(text.machine_facts(result.machine, result.versions)),
-                ),
-                el("div", el("h3", f"Timings: {result.timings}"), fact_table(timings)),
-                class_="columns facts",
-            ),
-        ),
+        folded("Machine, versions and timings", fact_columns(tables)),
     )
 
 

@@ -7,9 +7,10 @@ from collections.abc import Sequence
 from statistics import median
 
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, Difference, FailureRun
+from ha.history.result import Window
 from ha.report import text
 from ha.report.comparison import Cell, cell, full_runs
-from ha.report.lanes import Lane, Segment, Span
+from ha.report.lanes import Lane, Segment, Span, State
 from ha.report.markup import Markup, el, fragment, grid
 from ha.report.strips import moments
 from ha.report.timeline import axis, backdrop, draw_lane
@@ -132,11 +133,7 @@ def _topology(
     if topology.name in row.obstacles:
         return el("div", heading, el("p", f"Not possible: {row.obstacles[topology.name]}"), class_="lane-group")
     lanes = [
-        draw_lane(
-            _outages(group, found, span),
-            span,
-            _figure(_longest(Cell.of(found, group))),
-        )
+        draw_lane(_outages(group, found, span), span, el("div", _longest(Cell.of(found, group)), class_="lane-figure"))
         for group in groups
     ]
     marks = [
@@ -163,10 +160,6 @@ def _longest(found: Cell) -> str:
     return text.seconds(found.median_s) if found.outages and found.median_s else found.summary
 
 
-def _figure(words: str) -> Markup:
-    return el("div", words, class_="lane-figure")
-
-
 def _machines_hit(found: Sequence[FailureRun]) -> str:
     """``hit control-plane-2 (with the etcd leader)``, with the number of rounds if they differ."""
     hit = Counter(
@@ -181,26 +174,13 @@ def _outages(group: str, found: Sequence[FailureRun], span: Span) -> Lane:
     """A thin line, with a layer for the outages and degradations of each round."""
     measured = [(run, run.outages[group]) for run in found if group in run.outages]
     line = [Segment(start_s=0.0, end_s=span.end_s, state="good", title="no outage observed")] if measured else []
-    bars = [
-        Segment(
-            start_s=max(0.0, window.start_s),
-            end_s=window.end_s,
-            state="bad",
-            title=f"Round {run.round + 1}: none for {text.seconds(window.length_s)}",
-            layer=layer,
-        )
-        for layer, (run, outage) in enumerate(measured)
-        for window in outage.windows
-    ]
-    degraded = [
-        Segment(
-            start_s=max(0.0, window.start_s),
-            end_s=window.end_s,
-            state="part",
-            title=f"Round {run.round + 1}: {text.degradation(group, window)}",
-            layer=layer,
-        )
-        for layer, (run, outage) in enumerate(measured)
-        for window in outage.degraded or []
-    ]
+    bars, degraded = [], []
+    for layer, (run, outage) in enumerate(measured):
+        bars += [_bar(one, "bad", run, f"none for {text.seconds(one.length_s)}", layer) for one in outage.windows]
+        degraded += [_bar(one, "part", run, text.degradation(group, one), layer) for one in outage.degraded or []]
     return Lane(text.GROUPS[group], line + degraded + bars, layers=max(1, len(measured)))
+
+
+def _bar(window: Window, state: State, run: FailureRun, words: str, layer: int) -> Segment:
+    title = f"Round {run.round + 1}: {words}"
+    return Segment(start_s=max(0.0, window.start_s), end_s=window.end_s, state=state, title=title, layer=layer)

@@ -11,7 +11,7 @@ from __future__ import annotations
 import html
 import importlib.resources
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 _VOID = frozenset({"br", "meta", "link", "rect", "line", "path", "circle", "polyline"})
 _CONTROL = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff]")
@@ -108,6 +108,10 @@ def grid(headings: list[str], rows: Iterable[list[Markup]], *, signs: bool = Fal
         for i, text in enumerate(headings)
     ]
     table = el("table", el("thead", el("tr", *cells)), el("tbody", [el("tr", *row) for row in rows]))
+    return scrolling(table)
+
+
+def scrolling(table: Markup) -> Markup:
     return el("div", table, class_="scroll", tabindex="0", role="group", aria_label="Table")
 
 
@@ -123,3 +127,8 @@ def figure_cells(*values: str) -> list[Markup]:
 def fact_table(pairs: Iterable[tuple[str, str]]) -> Markup:
     """A table of names and values."""
     return el("table", el("tbody", [el("tr", el("td", k), el("td", v, class_="num wrap")) for k, v in pairs]))
+
+
+def fact_columns(tables: Mapping[str, Iterable[tuple[str, str]]], class_: str = "columns facts") -> Markup:
+    """Tables of facts side by side, each under its title."""
+    return el("div", [el("div", el("h3", title), fact_table(pairs)) for title, pairs in tables.items()], class_=class_)

@@ -28,6 +28,7 @@ from ha.report.markup import (
     Markup,
     asset,
     el,
+    fact_columns,
     fact_table,
     figure_cells,
     folded,
@@ -420,13 +421,7 @@ def _environment(result: Result) -> Markup:
         el("pre", result.repeat),
         el("p", _SIMULATED, class_="note") if result.wall_s is not None else None,
         el("p", "Files: ", el("code", result.run_dir)),
-        el(
-            "div",
-            el("div", el("h3", "Run"), fact_table(facts)),
-            el("div", el("h3", "Machine and versions"), fact_table(place)),
-            el("div", el("h3", f"Timings: {result.timings}"), fact_table(timings)),
-            class_="columns facts",
-        ),
+        fact_columns({"Run": facts, "Machine and versions": place, f"Timings: {result.timings}": timings}),
         _memory(result) if result.memory_bytes else None,
     )
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+import msgspec
 from msgspec import inspect
 
 from ha.spec.durations import EXAMPLES, format_duration
@@ -48,13 +49,15 @@ def is_duration(type_: inspect.Type) -> bool:
     return False
 
 
-def fields_of(type_: inspect.StructType) -> list[inspect.Field]:
+def fields_of(type_: inspect.Type | type[msgspec.Struct]) -> list[inspect.Field]:
     """Return the fields that a file may set, in order. Derived fields are computed when the file is loaded."""
 
     def is_derived(field: inspect.Field) -> bool:
         return isinstance(field.type, inspect.Metadata) and bool((field.type.extra or {}).get("derived"))
 
-    return [field for field in type_.fields if not is_derived(field)]
+    info = inspect.type_info(type_) if isinstance(type_, type) else type_
+    assert isinstance(info, inspect.StructType)
+    return [field for field in info.fields if not is_derived(field)]
 
 
 def describe_type(type_: inspect.Type) -> str:

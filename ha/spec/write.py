@@ -67,9 +67,7 @@ def _timings(timings: Timings, name: TimingsName) -> _Tree:
 
 def _struct(value: msgspec.Struct) -> dict[str, _Tree]:
     """Return the fields that differ from their default."""
-    info = inspect.type_info(type(value))
-    assert isinstance(info, inspect.StructType)
-    fields = [(field, getattr(value, field.name)) for field in fields_of(info)]
+    fields = [(field, getattr(value, field.name)) for field in fields_of(type(value))]
     return {
         field.encode_name: _value(v, field.type)
         for field, v in fields
