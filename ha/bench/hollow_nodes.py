@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from itertools import count
+from typing import Any
 
 import msgspec
 import trio
@@ -17,17 +18,11 @@ import trio
 from ha.node.kubelet.config import Config as KubeletConfig
 from ha.node.kubelet.kubelet import Kubelet
 from ha.world import (
-    Disk,
     Host,
-    Identity,
-    Network,
     Processes,
     ProcessExit,
     ProcessInfo,
-    ProcessUsage,
-    Random,
     Signal,
-    SystemInfo,
 )
 from ha.world.real.host import NoProcesses
 
@@ -105,6 +100,7 @@ class _HollowHost:
     real: Host
     number: int
     node: str = ""
+    process: str = "kubelet"
     subnet: str = ""
     shared_subnet: str = ""
     processes: Processes = field(default_factory=_HollowProcesses)
@@ -113,41 +109,8 @@ class _HollowHost:
         self.node = f"hollow-{self.number + 1}"
         self.subnet = str(IPv4Network((int(_PODS.network_address) + 256 * self.number, 24)))
 
-    @property
-    def process(self) -> str:
-        return "kubelet"
-
-    @property
-    def address(self) -> str:
-        return self.real.address
-
-    @property
-    def system(self) -> SystemInfo:
-        return self.real.system
-
-    @property
-    def net(self) -> Network:
-        return self.real.net
-
-    @property
-    def disk(self) -> Disk:
-        return self.real.disk
-
-    @property
-    def random(self) -> Random:
-        return self.real.random
-
-    def secret_bytes(self, count: int) -> bytes:
-        return self.real.secret_bytes(count)
-
-    def wall_clock(self) -> float:
-        return self.real.wall_clock()
-
-    def sign_request(self, authority: str, request: bytes, lifetime_s: float) -> tuple[Identity, bytes]:
-        return self.real.sign_request(authority, request, lifetime_s)
-
-    def usage(self) -> ProcessUsage | None:
-        return self.real.usage()
+    def __getattr__(self, name: str) -> Any:  # noqa: ANN401  (any other member of Host)
+        return getattr(self.real, name)
 
     def log(self, message: str, /, **fields: object) -> None:
         self.real.log(message, node=self.node, **fields)

@@ -117,17 +117,15 @@ async def _boot_routes(spec: LoadBalancing, real: Topology, directory: Path) -> 
         ours = plan(spec.shape, addresses, cluster_token="")
         haproxy = plan(real, addresses | {_FRONT: addresses[_REFERENCE]}, cluster_token="")
         backends = list(ours.api_servers.values())
-        config = msgspec.json.encode(_config(spec, backends[0].port))
+        config = msgspec.json.encode(
+            Config(port=backends[0].port, response_bytes=spec.response_bytes, bulk_bytes=spec.bulk_bytes)
+        )
         pids = [(await world.boot(node, "backend", _RESPONDER, config)).pid for node in ours.api_servers]
         yield [
             _Route(_OURS, [_endpoint(ours)], [await _boot(world, _FRONT, ours)]),
             _Route(_HAPROXY, [_endpoint(haproxy)], [await _boot(world, _REFERENCE, haproxy)]),
             _Route(_DIRECT, backends, pids),
         ]
-
-
-def _config(spec: LoadBalancing, port: int) -> Config:
-    return Config(port=port, response_bytes=spec.response_bytes, bulk_bytes=spec.bulk_bytes)
 
 
 def _endpoint(planned: Plan) -> Address:

@@ -35,7 +35,7 @@ def describe(operation: Operation) -> str:
     return f"{client}: {describe_object_operation(operation)} [{when}]"
 
 
-def show(operation: Operation, *, response: str = "", guilty: bool = False) -> ShownOperation:
+def show(operation: Operation, *, response: str = "", contradicts: bool = False) -> ShownOperation:
     """The operation as reports draw it. `response` replaces the description of its response."""
     if operation.store is not None:
         client = f"{client_name(operation)} at {operation.store.member}"
@@ -47,7 +47,7 @@ def show(operation: Operation, *, response: str = "", guilty: bool = False) -> S
         what=f"{what.partition(' -> ')[0]} -> {response}" if response else what,
         start=operation.invoked_s,
         end=None if operation.outcome == "info" else operation.completed_s,
-        guilty=guilty,
+        contradicts=contradicts,
     )
 
 

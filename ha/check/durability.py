@@ -39,7 +39,7 @@ class LostWrite:
         return f"{self.reason}: {describe(self.write)}; shown by {describe(self.shown_by)}"
 
     def counterexample(self) -> list[ShownOperation]:
-        return [show(self.write), show(self.shown_by, response=self.reason, guilty=True)]
+        return [show(self.write), show(self.shown_by, response=self.reason, contradicts=True)]
 
 
 @dataclass(slots=True)

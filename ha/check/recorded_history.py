@@ -77,11 +77,6 @@ def check_history(
     )
 
 
-def find_counterexample(history: History, result: HistoryResult) -> list[ShownOperation]:
-    """The counterexample for operations on objects; empty if they are linearizable."""
-    return explain(history, result)[0]
-
-
 def explain(history: History, result: HistoryResult) -> tuple[list[ShownOperation], list[str]]:
     """The counterexample for operations on objects, and the assumptions on which it rests."""
     objects, model = result.objects, result.model
@@ -138,6 +133,6 @@ def _check_store(operations: Sequence[Operation]) -> Linearizability:
     from ha.check.store_facts import Facts  # noqa: PLC0415
 
     facts = Facts.of(operations)
-    broken = [*store_model.violations(facts, sole=False), *locks.violations(facts)]
+    broken = [*store_model.violations(facts, is_only_client=False), *locks.violations(facts)]
     more = [f"and {len(broken) - _MAX_VIOLATIONS} more"] if len(broken) > _MAX_VIOLATIONS else []
     return Linearizability(not broken, [*map(str, broken[:_MAX_VIOLATIONS]), *more], "by the store's model")

@@ -32,11 +32,11 @@ from ha.history import Operation
 from ha.history.store import Compact, Compare, Delete, Put, Range, Txn, Version
 
 
-def violations(facts: Facts, *, sole: bool) -> list[Violation]:
-    """The responses that contradict the model. `sole`: no other client compacts the store."""
+def violations(facts: Facts, *, is_only_client: bool) -> list[Violation]:
+    """The responses that contradict the model. `is_only_client`: no other client compacts the store."""
     facts = replace(facts, violations=facts.violations.copy())
     _check_real_time(facts)
-    _check_compactions(facts, sole=sole)
+    _check_compactions(facts, is_only_client=is_only_client)
     replays = cache(partial(_Replay, facts))
     for key in sorted({*facts.observations, *facts.changes}):
         replays(key).check()
@@ -68,7 +68,7 @@ def _check_real_time(facts: Facts) -> None:
 # ---- compaction
 
 
-def _check_compactions(facts: Facts, *, sole: bool) -> None:
+def _check_compactions(facts: Facts, *, is_only_client: bool) -> None:
     compactions = [o for o in facts.operations if isinstance(request_of(o), Compact) and o.outcome != "fail"]
     acknowledged: dict[int, Operation] = {}
     for compaction in compactions:
@@ -79,7 +79,7 @@ def _check_compactions(facts: Facts, *, sole: bool) -> None:
     for operation in facts.operations:
         request = request_of(operation)
         if isinstance(request, Range | Compact) and request.revision:
-            _check_refusal(facts, operation, request, compactions, sole=sole)
+            _check_refusal(facts, operation, request, compactions, is_only_client=is_only_client)
             if operation.outcome == "ok" and not (isinstance(request, Range) and request.serializable):
                 _check_not_compacted(facts, operation, request, list(acknowledged.values()))
 
@@ -96,11 +96,16 @@ def _forbidden_from(request: Range | Compact) -> int:
 
 
 def _check_refusal(
-    facts: Facts, operation: Operation, request: Range | Compact, compactions: Sequence[Operation], *, sole: bool
+    facts: Facts,
+    operation: Operation,
+    request: Range | Compact,
+    compactions: Sequence[Operation],
+    *,
+    is_only_client: bool,
 ) -> None:
     """Report the refusal of a revision that existed, unless a compaction may have removed it by then."""
     refusal = operation.store and operation.store.refusal
-    if refusal == "compacted" and sole:
+    if refusal == "compacted" and is_only_client:
         end_s = inf if operation.completed_s is None else operation.completed_s
         if not any(
             _compacted_revision(other) >= _forbidden_from(request)

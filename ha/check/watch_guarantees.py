@@ -28,9 +28,9 @@ from ha.history.watch import WatchedEvent, WatchEnded, WatchMessage, WatchRecord
 
 
 def violations(
-    records: Sequence[WatchRecord], facts: Facts, objects: Sequence[Operation], *, sole: bool
+    records: Sequence[WatchRecord], facts: Facts, objects: Sequence[Operation], *, is_only_client: bool
 ) -> list[Violation]:
-    """`objects`: operations on objects of the API. `sole`: no other client compacts the store."""
+    """`objects`: operations on objects of the API. `is_only_client`: no other client compacts the store."""
     watchers = watches_by_client(records)
     known = KnownChanges(facts, objects, (watch for watches in watchers.values() for watch in watches))
     found = [
@@ -41,7 +41,7 @@ def violations(
     ]
     last = _last_records(records)
     for client, watches in watchers.items():
-        found += _Watcher(known, _compactions(facts) if sole else None).check(watches, last[client])
+        found += _Watcher(known, _compactions(facts) if is_only_client else None).check(watches, last[client])
     return found
 
 

@@ -18,7 +18,7 @@ from ha.report.text import evidence_summary, fault_progress
 from ha.spec import Fault, Topology, rules
 from ha.spec.durations import EXAMPLES, parse_duration
 from ha.spec.faults import INSTANT, crash_hint, is_crash
-from ha.spec.problems import Problem, SpecError
+from ha.spec.problems import Problem, Problems, SpecError
 from ha.world import Address
 
 _PERIODS = ("for", "latency", "jitter", "offset")
@@ -36,7 +36,7 @@ def chaos(arguments: argparse.Namespace) -> int:
     return trio.run(partial(_inject, Address.parse(state.chaos), state.token, fault))
 
 
-def parse_fault(arguments: argparse.Namespace, shape: Topology) -> Fault:
+def parse_fault(arguments: argparse.Namespace, topology: Topology) -> Fault:
     """The fault that the arguments describe, checked by the rules of experiments. Raises SpecError."""
     given = {name: value for name, value in vars(arguments).items() if value is not None}
     target = {"select": given["target"]} | {name: given[name] for name in ("take", "component") if name in given}
@@ -51,14 +51,9 @@ def parse_fault(arguments: argparse.Namespace, shape: Topology) -> Fault:
     except msgspec.ValidationError as error:
         message, _, path = str(error).partition(" - at `$.")
         raise SpecError([_problem(path.rstrip("`") or "fault", message)]) from error
-    problems: list[Problem] = []
-
-    def report(field: str, message: str, *, allowed: str = "", near: str = "") -> None:
-        problems.append(_problem(field, message, allowed, near))
-
-    rules.manual_fault(shape, fault, report)
-    if problems:
-        raise SpecError(problems)
+    problems = Problems("chaos")
+    rules.manual_fault(topology, fault, problems.report)
+    problems.raise_any()
     return fault
 
 
@@ -72,8 +67,8 @@ def _value(name: str, text: str) -> object:
         raise SpecError([_problem(name, f"found {text!r}", allowed)]) from error
 
 
-def _problem(field: str, message: str, allowed: str = "", near: str = "") -> Problem:
-    return Problem(file="chaos", field=field, message=message, allowed=allowed, nearest=near)
+def _problem(field: str, message: str, allowed: str = "") -> Problem:
+    return Problem(file="chaos", field=field, message=message, allowed=allowed)
 
 
 async def _inject(place: Address, token: str, fault: Fault) -> int:

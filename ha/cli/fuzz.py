@@ -24,7 +24,7 @@ from ha.fuzz.search import Failure, Limits, Tally, search
 from ha.fuzz.tasks import CYCLE, Space
 from ha.fuzz.workers import WorkerLostError, Workers, processes
 from ha.mutants import registry
-from ha.report.fuzz import SearchProgress, family_section, summary
+from ha.report.fuzz import SearchProgress, steps_section, summary
 from ha.spec.engines import engine_of
 from ha.spec.load import load_scenario, load_topology
 
@@ -133,7 +133,7 @@ async def _with_replay(workers: Workers, failure: Failure) -> Failure:
     scenario = load_scenario(failure.repro, None).scenario
     repeat, stop = command(["run", failure.repro]), command(["replay", failure.repro])
     try:
-        page, until_s = await workers.call(replay.simulate, scenario, repeat, stop, family_section(failure.steps))
+        page, until_s = await workers.call(replay.simulate, scenario, repeat, stop, steps_section(failure.steps))
     except WorkerLostError as error:
         print(f"ha: note: {path} was not written: {error}", file=sys.stderr)
         return failure

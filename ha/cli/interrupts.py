@@ -13,7 +13,7 @@ from typing import TypeVar
 import trio
 
 from ha.cli import errors
-from ha.experiment.failures import innermost
+from ha.experiment.failures import unwrapped_errors
 from ha.world.real.daemon import exit_now
 
 T = TypeVar("T")
@@ -37,10 +37,8 @@ def run_interruptible(work: Callable[[], Awaitable[T]]) -> T:
             nursery.cancel_scope.cancel()
         raise InterruptedByUserError("interrupted: every fault undone, every process stopped")
 
-    try:
+    with unwrapped_errors():
         return trio.run(supervised)
-    except BaseExceptionGroup as group:
-        raise innermost(group) from None
 
 
 def is_interrupt(error: BaseException) -> bool:

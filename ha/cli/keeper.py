@@ -46,11 +46,11 @@ def _load_page() -> ServePage:
     return serve_page
 
 
-def _keep(shape: Topology, cluster: LocalCluster) -> int:
+def _keep(topology: Topology, cluster: LocalCluster) -> int:
     pid, started = daemon.identity()
     work = partial(
         serve_cluster,
-        shape,
+        topology,
         cluster.name,
         open_world=partial(worlds.real, PROGRAMS, zygote=ZygoteProcess.fork(cluster.directory)),
         directory=cluster.directory,

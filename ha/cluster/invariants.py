@@ -33,7 +33,7 @@ def _store(run: RecordedRun) -> Iterator[CheckResult]:
         return
     was_read = any(read.store is not None for read in run.final_reads)
     unproven = "" if was_read else "no final read of the store succeeded"
-    found = store_model.violations(run.facts, sole=not _api_servers(run))
+    found = store_model.violations(run.facts, is_only_client=not _api_servers(run))
     yield CheckResult("store-model", "all responses of the store fit one history", found, unproven)
     if leases.applies(run.facts):
         found = leases.violations(run.facts, run.events, run.faults)
@@ -45,7 +45,7 @@ def _store(run: RecordedRun) -> Iterator[CheckResult]:
 def _watches(run: RecordedRun) -> Iterator[CheckResult]:
     if run.watches:
         objects = [operation for operation in run.operations if operation.store is None]
-        found = watch_guarantees.violations(run.watches, run.facts, objects, sole=not _api_servers(run))
+        found = watch_guarantees.violations(run.watches, run.facts, objects, is_only_client=not _api_servers(run))
         unproven = "a watch did not reach the end of the history" if watch_guarantees.unfinished(run.watches) else ""
         invariant = "watches deliver every event once and in order, also after a reconnect"
         yield CheckResult("watch-guarantees", invariant, found, unproven)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, TypeAlias
 
 import msgspec
 import trio
@@ -13,31 +13,18 @@ import trio
 from ha.cluster.cluster import Cluster
 from ha.cluster.cluster_state import ClusterState
 from ha.cluster.kubeconfig import kubeconfig
-from ha.cluster.plan import Plan
 from ha.cluster.prometheus import prometheus_config
 from ha.experiment.manual_faults import PORT, ManualFaults
 from ha.spec import Topology
 from ha.system import bring_up
-from ha.world import Address, Host
+from ha.world import Address
 
 if TYPE_CHECKING:
     from ha.experiment.run import OpenWorld
 
 
-class ServePage(Protocol):
-    """Serves a web page about a cluster until cancelled. Reports its address when it is ready."""
-
-    async def __call__(
-        self,
-        host: Host,
-        plan: Plan,
-        faults: ManualFaults,
-        *,
-        name: str,
-        directory: Path,
-        now_s: Callable[[], float],
-        task_status: trio.TaskStatus[str],
-    ) -> None: ...
+ServePage: TypeAlias = Callable[..., Awaitable[None]]
+"""Serves a web page about a cluster until cancelled: see `ha.live.server.serve_page`."""
 
 
 async def serve_cluster(

@@ -6,6 +6,7 @@ last buffer.
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from pathlib import Path
 from types import TracebackType
 from typing import IO, Protocol, Self
@@ -39,13 +40,10 @@ class Recording:
         self._files: list[IO[bytes]] = []
         """History, events and watches; empty without a directory."""
         if directory is not None:
-            try:
+            with ExitStack() as opened:
                 for name in ("history.jsonl", "events.jsonl", "watches.jsonl"):
-                    self._files.append((directory / name).open("wb"))
-            except OSError:
-                for file in self._files:
-                    file.close()
-                raise
+                    self._files.append(opened.enter_context((directory / name).open("wb")))
+                opened.pop_all()
 
     def now_s(self) -> float:
         """Seconds since the run began."""

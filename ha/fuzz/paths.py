@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ha.spec import Branch, Fault, Liveness, Scenario, rules
+from ha.spec.problems import Problems
 
 
 class Step(msgspec.Struct, frozen=True, kw_only=True):
@@ -58,14 +59,10 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_valid(self) -> bool:
         """Report whether the scenario passes validation, and wipes no more disks than the cluster tolerates."""
-        problems: list[str] = []
-
-        def report(field: str, message: str, *, allowed: str = "", near: str = "") -> None:
-            problems.append(f"{field}: {message} {allowed} {near}")
-
+        problems = Problems("case")
         topology, experiment = self.base_scenario.topology, self.scenario().experiment
-        rules.experiment(experiment, (), report)
-        rules.combination(topology, experiment, report)
+        rules.experiment(experiment, (), problems.report)
+        rules.combination(topology, experiment, problems.report)
         if rules.hits_a_target_twice(experiment):  # valid, but the second fault would add little
             return False
         members = topology.names(topology.etcd_role)
@@ -75,4 +72,4 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
             if fault.fault == "wipe-disk"
         )
         # A wiped member can rejoin only through a majority of the others. The core of a liveness check may lack one.
-        return not problems and lost_disks <= (0 if self.liveness else (len(members) - 1) // 2)
+        return not problems.found and lost_disks <= (0 if self.liveness else (len(members) - 1) // 2)

@@ -73,11 +73,11 @@ _LEADER, _MEMBERS = all_of("etcd-leader"), all_of("etcd")
 class Schedules:
     """Draws the steps of one tree. Faults that contradict earlier ones are dropped."""
 
-    def __init__(self, random: Random, shape: Topology) -> None:
+    def __init__(self, random: Random, topology: Topology) -> None:
         self._random = random
-        self._shape = shape
-        self._unit_s = unit_s(shape)
-        self._members = shape.names(shape.etcd_role)
+        self._topology = topology
+        self._unit_s = unit_s(topology)
+        self._members = topology.names(topology.etcd_role)
         self._kinds = [one for one in VOCABULARY if random.random() < one[0] * _KEEP_PROBABILITY] or VOCABULARY
         self._deck: list[Callable[[], list[Fault]]] = []
 
@@ -100,13 +100,13 @@ class Schedules:
 
     def lose_minority(self, path: Path) -> Path:
         """Add a last step in which a minority fails and stays down. The other nodes, the core, must still serve."""
-        shape, timings = self._shape, self._shape.timings
+        topology, timings = self._topology, self._topology.timings
         lost = self._random.sample(self._members, (len(self._members) - 1) // 2)
-        if shape.etcd.topology == "external" and shape.count("control-plane") > 1:
-            lost.append(self._random.choice(shape.names("control-plane")))
+        if topology.etcd.topology == "external" and topology.count("control-plane") > 1:
+            lost.append(self._random.choice(topology.names("control-plane")))
         # A component that was killed repeatedly may wait for its longest back-off.
         within_s = timings.container_backoff_max + 2 * timings.lease_duration + 20 * timings.etcd_election + 10.0
-        core = Liveness(core=[node for node in shape.node_roles if node not in lost], within_s=round(within_s, 6))
+        core = Liveness(core=[node for node in topology.node_roles if node not in lost], within_s=round(within_s, 6))
         with_core = replace(path, liveness=core)
         kinds: list[tuple[int, FaultName]] = [*_LOSSES, (1, "partition")]
         drawn = [self._fault(pick(self._random, kinds), all_of(node), 0, None) for node in lost]
@@ -114,12 +114,12 @@ class Schedules:
 
     def lose_pods(self, path: Path) -> Path | None:
         """Add a step that keeps a node down until its Pods are replaced. Return None if that cannot be checked."""
-        shape, length_s = self._shape, _NODE_LOST * self._unit_s
-        nodes = shape.names("worker") or shape.names("control-plane")
+        topology, length_s = self._topology, _NODE_LOST * self._unit_s
+        nodes = topology.names("worker") or topology.names("control-plane")
         has_pods = any(
             one.type == "deployment" and not one.rate_per_s for one in path.base_scenario.experiment.workloads
         )
-        if not has_pods or len(nodes) < 2 or length_s < 10 * shape.timings.pod_eviction_toleration:
+        if not has_pods or len(nodes) < 2 or length_s < 10 * topology.timings.pod_eviction_toleration:
             return None
         lost = self._fault(pick(self._random, _LOSSES), all_of(self._random.choice(nodes)), 0, _NODE_LOST)
         return self._extend(path, [lost], length_s)
@@ -140,13 +140,13 @@ class Schedules:
         return Target(select=self._random.choice(self._members), component=component)
 
     def _latency_s(self, *elections: float) -> float:
-        return round(self._shape.timings.etcd_election * self._random.choice(elections), 6)
+        return round(self._topology.timings.etcd_election * self._random.choice(elections), 6)
 
     # ---- themes
 
     def _themes(self) -> list[Callable[[], list[Fault]]]:
         themes = [self._random_faults] * 3 + [self._lost_responses] * 2 + [self._wrong_clock, self._slow_election]
-        if not self._shape.store_alone:
+        if not self._topology.store_alone:
             return [*themes, self._deposed, self._deposed, self._member_away, self._lost_store, self._worker_away]
         themes += [self._power_cut, self._bit_rot, self._member_away, self._leader_away, self._two_leaders]
         if len(self._members) > 2:
@@ -154,10 +154,10 @@ class Schedules:
         return themes
 
     def _random_faults(self) -> list[Fault]:
-        random, shape, drawn = self._random, self._shape, []
+        random, topology, drawn = self._random, self._topology, []
         for _ in range(random.randint(1, 3)):
             kind = pick(random, self._kinds)
-            target, fields = draw_target(random, shape, kind), draw_parameters(random, shape, kind)
+            target, fields = draw_target(random, topology, kind), draw_parameters(random, topology, kind)
             if kind in ("delay", "packet-loss") and random.random() < _AMONG_MEMBERS:
                 target = fields["source"] = _MEMBERS
             drawn.append(self._fault(kind, target, pick(random, _OFFSET), pick(random, _LENGTH), **fields))
@@ -173,7 +173,7 @@ class Schedules:
 
     def _worker_away(self) -> list[Fault]:
         """A node is lost for a long time. If the timings are short enough, the eviction of its Pods begins."""
-        node = self._random.choice(self._shape.names("worker") or self._shape.names("control-plane"))
+        node = self._random.choice(self._topology.names("worker") or self._topology.names("control-plane"))
         return [self._fault(pick(self._random, _LOSSES), all_of(node), 0, 10)]
 
     def _slow_election(self) -> list[Fault]:
@@ -217,7 +217,7 @@ class Schedules:
 
     def _wrong_clock(self) -> list[Fault]:
         """The clock of a leader jumps, and then jumps back."""
-        if self._shape.store_alone:
+        if self._topology.store_alone:
             return [self._fault("clock-offset", _LEADER, 0, 4, offset_s=pick(self._random, [(5, 30.0), (1, -30.0)]))]
         return [
             self._fault("clock-offset", all_of("scheduler-leader"), 0, 3, offset_s=-30.0),
@@ -252,7 +252,7 @@ class Schedules:
 
     def _deposed(self) -> list[Fault]:
         """The holder of a Lease is paused or partitioned until another instance takes over, and then returns."""
-        component, timings = pick(self._random, _LEADERS), self._shape.timings
+        component, timings = pick(self._random, _LEADERS), self._topology.timings
         holder = f"{component.removeprefix('kube-')}-leader"
         length = (timings.lease_duration + 4 * timings.lease_retry_period) / self._unit_s
         if self._random.random() < 0.25:

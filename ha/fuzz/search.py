@@ -9,6 +9,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from itertools import count
 from math import inf
 from pathlib import Path
@@ -117,22 +118,17 @@ async def search(
             nursery.start_soon(searching.run)
 
 
+@dataclass
 class _Search:
-    def __init__(
-        self,
-        space: Space,
-        limits: Limits,
-        workers: Workers,
-        tally: Tally,
-        listener: Listener,
-        write: Callable[[int, Failure, str], Path],
-    ) -> None:
-        self._space = space
-        self._limits = limits
-        self._workers = workers
-        self._tally = tally
-        self._listener = listener
-        self._write = write
+    space: Space
+    limits: Limits
+    workers: Workers
+    tally: Tally
+    listener: Listener
+    write: Callable[[int, Failure, str], Path]
+
+    def __post_init__(self) -> None:
+        space, limits = self.space, self.limits
         first = limits.first_seed
         self._seeds = count(first) if limits.seeds is None else iter(range(first, first + limits.seeds))
         self._frontier = Frontier(space)
@@ -153,7 +149,7 @@ class _Search:
                 return
             self._count(explored)
             if explored.finding is not None:
-                if not self._limits.keep_going:
+                if not self.limits.keep_going:
                     self._stop()
                 await self._found(seed, explored.finding)
 
@@ -167,28 +163,28 @@ class _Search:
         kind, reason = "hangs", f"a simulation did not end within {_CASE_LIMIT_S:g} s"
         with trio.move_on_after(limit_s + _CASE_LIMIT_S):
             try:
-                return await self._workers.call(explore, self._space, seed, root, limit_s)
+                return await self.workers.call(explore, self.space, seed, root, limit_s)
             except WorkerLostError as error:
                 kind, reason = "worker-lost", str(error)
         return TreeResult(finding=Finding(judged=CaseResult(verdict="defect", kinds=[kind], reason=reason)))
 
     def _count(self, explored: TreeResult) -> None:
         self._frontier.add(explored)
-        self._tally.seeds += 1
-        self._tally.cases += len(explored.cases)
-        self._tally.healed += explored.healed
-        self._tally.wall_s = trio.current_time() - self._begun
-        self._tally.inconclusive += explored.inconclusive
-        self._tally.virtual_s += explored.virtual_s
-        self._tally.attested_faults += explored.attested_faults
-        self._tally.features |= explored.features
+        self.tally.seeds += 1
+        self.tally.cases += len(explored.cases)
+        self.tally.healed += explored.healed
+        self.tally.wall_s = trio.current_time() - self._begun
+        self.tally.inconclusive += explored.inconclusive
+        self.tally.virtual_s += explored.virtual_s
+        self.tally.attested_faults += explored.attested_faults
+        self.tally.features |= explored.features
 
     async def _found(self, seed: int, finding: Finding) -> None:
         """Record a failure. Shrink and write the first of each kind."""
         shrunk, kind = None, finding.judged.kinds[0]
         if kind not in self._kinds:
             self._kinds.add(kind)
-            self._listener.failure_found(seed, finding.judged)
+            self.listener.failure_found(seed, finding.judged)
             try:
                 shrunk = await self._shrink(finding)
             except trio.Cancelled:  # Ctrl-C must not lose the failure
@@ -199,19 +195,19 @@ class _Search:
     def _record(self, seed: int, finding: Finding, shrunk: Shrunk | None) -> None:
         failure = _failure(seed, finding, shrunk)
         if shrunk is not None:
-            path = self._write(self._written, failure, repro(seed, shrunk))
+            path = self.write(self._written, failure, repro(seed, shrunk))
             self._written += 1
             failure = msgspec.structs.replace(failure, repro=str(path))
-        self._tally.failures.append(failure)
-        self._listener.failure_shrunk(failure)
+        self.tally.failures.append(failure)
+        self.listener.failure_shrunk(failure)
 
     async def _shrink(self, finding: Finding) -> Shrunk | None:
         """Shrink a case on a worker. If the worker hangs or dies, return the original case."""
         if finding.path is None:
             return None
-        limit_s = self._limits.shrink_s
+        limit_s = self.limits.shrink_s
         with trio.move_on_after(limit_s + _CASE_LIMIT_S), suppress(WorkerLostError):
-            return await self._workers.call(shrink, finding, limit_s)
+            return await self.workers.call(shrink, finding, limit_s)
         return _unshrunk(finding)
 
 

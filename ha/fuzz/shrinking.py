@@ -73,7 +73,7 @@ def simplify(path: Path, fails: Callable[[Path], bool]) -> Path:
     of_steps: list[Callable[[Path], Iterator[Path]]] = [
         partial(_simpler_steps, from_end=i) for i in range(1, len(path.steps) + 1)
     ]
-    for candidates in (*of_steps, _simpler_pasts):
+    for candidates in (*of_steps, _simpler_bases):
         while simpler := next((one for one in candidates(path) if one.is_valid() and fails(one)), None):
             path = simpler
     return path
@@ -94,7 +94,7 @@ def _simpler_steps(path: Path, from_end: int) -> Iterator[Path]:
         yield replace(path, steps=(*before, replace(step, faults=fewer), *after))
 
 
-def _simpler_pasts(path: Path) -> Iterator[Path]:
+def _simpler_bases(path: Path) -> Iterator[Path]:
     base, experiment, topology = path.base_scenario, path.base_scenario.experiment, path.base_scenario.topology
     if path.liveness is not None:
         yield replace(path, liveness=None)

@@ -8,34 +8,28 @@ from typing import Any
 import msgspec
 
 from ha.fuzz.shapes import pick
-from ha.spec import (
-    Component,
-    FaultName,
-    Target,
-    Topology,
-    faults,
-)
+from ha.spec import Component, FaultName, Target, Topology, faults
 from ha.world import Random
 
-_DISK_FAULTS = {"slow-disk", "disk-full", "disk-error", "bit-flip", "wipe-disk", "torn-write"}
-_LINK_FAULTS = {"partition", "reset", "delay", "refuse", "bandwidth", "packet-loss"}
-_GROUP_PARTITIONS = {"ring-partition", "bridge-partition"}
+_DISK_FAULTS = {name for name, kind in faults.FAULT_KINDS.items() if kind.disk}
+_LINK_FAULTS = {name for name, kind in faults.FAULT_KINDS.items() if kind.link}
+_GROUP_PARTITIONS = {name for name, kind in faults.FAULT_KINDS.items() if kind.min_nodes > 1}
 
 
-def draw_target(random: Random, shape: Topology, kind: FaultName) -> Target:
+def draw_target(random: Random, topology: Topology, kind: FaultName) -> Target:
     if kind in _GROUP_PARTITIONS:
-        enough = shape.count(shape.etcd_role) >= faults.FAULT_KINDS[kind].min_nodes
+        enough = topology.count(topology.etcd_role) >= faults.FAULT_KINDS[kind].min_nodes
         return pick(random, [(4, all_of("etcd")), (1, all_of("all"))] if enough else [(1, all_of("all"))])
     if kind in _DISK_FAULTS:
-        table = _member_targets(shape)
+        table = _member_targets(topology)
     else:
-        all_nodes = all_of("etcd") if kind in _LINK_FAULTS and not shape.count("control-plane") else None
-        table = [(weight, target) for weight, target in _targets(shape) if target != all_nodes]
+        all_nodes = all_of("etcd") if kind in _LINK_FAULTS and not topology.count("control-plane") else None
+        table = [(weight, target) for weight, target in _targets(topology) if target != all_nodes]
     target = pick(random, table)
     if kind in _DISK_FAULTS:
         return msgspec.structs.replace(target, component=pick(random, [(1, None), (1, "etcd")]))
     if kind in (*faults.OF_PROCESSES, "throttle"):
-        return msgspec.structs.replace(target, component=pick(random, _components(shape)))
+        return msgspec.structs.replace(target, component=pick(random, _components(topology)))
     return target
 
 
@@ -43,9 +37,9 @@ def all_of(select: str) -> Target:
     return Target(select=select)
 
 
-def _member_targets(shape: Topology) -> list[tuple[int, Target]]:
+def _member_targets(topology: Topology) -> list[tuple[int, Target]]:
     return [
-        *((1, all_of(node)) for node in shape.names(shape.etcd_role)),
+        *((1, all_of(node)) for node in topology.names(topology.etcd_role)),
         (8, all_of("etcd-leader")),
         (4, all_of("etcd-followers")),
         (1, Target(select="etcd", take="one")),
@@ -55,11 +49,11 @@ def _member_targets(shape: Topology) -> list[tuple[int, Target]]:
     ]
 
 
-def _targets(shape: Topology) -> list[tuple[int, Target]]:
-    targets = _member_targets(shape)
-    if not shape.count("control-plane"):
+def _targets(topology: Topology) -> list[tuple[int, Target]]:
+    targets = _member_targets(topology)
+    if not topology.count("control-plane"):
         return targets
-    named = [*shape.names("control-plane"), *shape.names("worker"), *shape.names("load-balancer")]
+    named = [*topology.names("control-plane"), *topology.names("worker"), *topology.names("load-balancer")]
     return [
         *targets,
         *((1, all_of(node)) for node in named),
@@ -72,9 +66,9 @@ def _targets(shape: Topology) -> list[tuple[int, Target]]:
     ]
 
 
-def _components(shape: Topology) -> list[tuple[int, Component | None]]:
+def _components(topology: Topology) -> list[tuple[int, Component | None]]:
     """Return a weighted table of components to target. None means the whole node."""
-    if not shape.count("control-plane"):
+    if not topology.count("control-plane"):
         return [(4, None), (3, "etcd"), (1, "kubelet")]
     return [
         (6, None),
@@ -91,11 +85,11 @@ def _components(shape: Topology) -> list[tuple[int, Component | None]]:
 # ---- parameters
 
 
-def draw_parameters(random: Random, shape: Topology, kind: FaultName) -> dict[str, Any]:
+def draw_parameters(random: Random, topology: Topology, kind: FaultName) -> dict[str, Any]:
     """Draw the fields that are specific to a kind of fault, such as its latency."""
-    latency = [(weight, round(elections * shape.timings.etcd_election, 6)) for weight, elections in _LATENCY]
+    latency = [(weight, round(elections * topology.timings.etcd_election, 6)) for weight, elections in _LATENCY]
     fields: dict[str, dict[str, Sequence[tuple[int, Any]]]] = {
-        "partition": {"direction": _DIRECTION, "source": _sources(shape)},
+        "partition": {"direction": _DIRECTION, "source": _sources(topology)},
         "delay": {"latency_s": latency, "jitter_s": [(4, None), *latency]},
         "slow-disk": {"latency_s": latency},
         "bandwidth": {"bytes_per_s": _BANDWIDTH},
@@ -117,10 +111,10 @@ _CLOCK_OFFSET = [(1, 1.0), (1, -1.0), (1, 30.0), (1, -30.0), (1, 3600.0)]
 _CLOCK_RATE = [(1, 2.0), (1, 0.5), (1, 1.1), (1, 10.0)]
 
 
-def _sources(shape: Topology) -> list[tuple[int, Target | None]]:
+def _sources(topology: Topology) -> list[tuple[int, Target | None]]:
     """Return a weighted table for the other side of a partition. None means all other nodes."""
     sources: list[tuple[int, Target | None]] = [(6, None), (1, all_of("etcd-leader")), (1, all_of("etcd"))]
-    sources += [(1, all_of(node)) for node in shape.names(shape.etcd_role)[:3]]
-    if shape.count("load-balancer"):
+    sources += [(1, all_of(node)) for node in topology.names(topology.etcd_role)[:3]]
+    if topology.count("load-balancer"):
         sources.append((1, all_of("load-balancer")))
     return sources

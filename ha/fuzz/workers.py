@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, closing, contextmanager
 from multiprocessing import current_process, get_context, resource_tracker
 from multiprocessing.connection import Connection
 from typing import Protocol, TypeVar
@@ -40,35 +40,28 @@ class Workers(Protocol):
 @asynccontextmanager
 async def processes(count: int) -> AsyncIterator[Workers]:
     """Yield local worker processes. They start on demand and end with the context."""
-    workers = _Processes(count)
-    try:
+    with closing(_Processes(count)) as workers:
         yield workers
-    finally:
-        workers.close()
 
 
 class _Processes:
     def __init__(self, count: int) -> None:
         self.count = count
         self._idle: list[_Worker] = []
-        self._busy: list[_Worker] = []
 
     async def call(self, function: Callable[..., T], *arguments: object) -> T:
         worker = self._idle.pop() if self._idle else _Worker()
-        self._busy.append(worker)
         try:
             answer: T = await worker.call(function, arguments)
         except BaseException:
             worker.end()
             raise
-        else:
-            self._idle.append(worker)
-            return answer
-        finally:
-            self._busy.remove(worker)
+        self._idle.append(worker)
+        return answer
 
     def close(self) -> None:
-        for worker in (*self._idle, *self._busy):
+        """End the idle workers. A busy one ends with its call."""
+        for worker in self._idle:
             worker.end()
 
 

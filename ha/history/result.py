@@ -157,7 +157,7 @@ class ShownOperation(msgspec.Struct, frozen=True, kw_only=True):
     start: float
     end: float | None = None
     """None: the outcome is unknown."""
-    guilty: bool = False
+    contradicts: bool = msgspec.field(name="guilty", default=False)
     """Its response contradicts the others."""
 
 

@@ -197,7 +197,7 @@ def _violation_entries(run: Run) -> list[Entry]:
     ]
     for operation in run.result.checks.counterexample:
         text = f"{operation.client}: {operation.what}"
-        if operation.guilty:
+        if operation.contradicts:
             entries.append(Entry(at_s=_ended_s(operation), kind="violation", text=f"Violation. {text}"))
         else:
             entries.append(Entry(at_s=_ended_s(operation), kind="good", text=text))

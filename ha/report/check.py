@@ -98,8 +98,8 @@ def _counterexample(one: CheckedHistory) -> Table:
     table = plain_table("", "client", "operation", "from", "to", right=2)
     for operation in one.counterexample:
         end = "unknown" if operation.end is None else _moment(operation.end, one.unit)
-        style = "red" if operation.guilty else ""
-        sign = mark("✗") if operation.guilty else ""
+        style = "red" if operation.contradicts else ""
+        sign = mark("✗") if operation.contradicts else ""
         table.add_row(
             sign, Text(operation.client), Text(operation.what, style=style), _moment(operation.start, one.unit), end
         )

@@ -117,7 +117,7 @@ class _Picture:
         y = _TOP + _LANE * self._lanes.index(operation.client) + _LANE / 2
         start = self._x[operation.start]
         width = _width(operation) if operation.end in (None, operation.start) else self._x[operation.end] - start
-        kind = "unknown" if operation.end is None else "guilty" if operation.guilty else "ok"
+        kind = "unknown" if operation.end is None else "guilty" if operation.contradicts else "ok"
         line = el("line", x1=start, x2=self._right, y1=y, y2=y, class_="cx-open") if operation.end is None else None
         end = "?" if operation.end is None else _time(operation.end, self._unit)
         when = f"{_time(operation.start, self._unit)} to {end}"

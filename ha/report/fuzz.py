@@ -131,7 +131,7 @@ def _failure_lines(failure: Failure, command: Callable[[Sequence[str]], str]) ->
         return lines
     size = f"{plural(failure.faults or 0, 'fault')} on {plural(failure.nodes or 0, 'node')}"
     if failure.steps:
-        lines += ["  steps before shrinking, from the start of the load:", *_family_tree(failure.steps)]
+        lines += ["  steps before shrinking, from the start of the load:", *_step_tree(failure.steps)]
     shrunk = f"shrunk to {size} in {plural(failure.tried, 'run')}" if failure.tried else f"not shrunk: {size}"
     lines += [f"  {shrunk}", f"  {command(['run', failure.repro])}"]
     if failure.until_s is not None:
@@ -139,19 +139,19 @@ def _failure_lines(failure: Failure, command: Callable[[Sequence[str]], str]) ->
     return [*lines, f"  open {failure.replay} to see it"] if failure.replay is not None else lines
 
 
-def _family_tree(family: Sequence[StepRecord]) -> Iterator[str]:
+def _step_tree(steps: Sequence[StepRecord]) -> Iterator[str]:
     """Yield the steps of a failing case from the start of its load, and the cases that branched off."""
-    for number, step in enumerate(family, start=1):
+    for number, step in enumerate(steps, start=1):
         if step.sibling_count:
             yield f"  ├─✓ {plural(step.sibling_count, 'other case')}"
-        mark = "✗" if number == len(family) else "●"
+        mark = "✗" if number == len(steps) else "●"
         yield from _wrapped(f"  {mark} +{step.at_s:.3f} s  ", _describe_step(step))
 
 
-def family_section(family: Sequence[StepRecord]) -> Markup:
-    """Return the family tree for the replay page."""
+def steps_section(steps: Sequence[StepRecord]) -> Markup:
+    """Return the steps of a failing case for the replay page."""
     items = []
-    for step in family:
+    for step in steps:
         if step.sibling_count:
             items.append(el("li", f"✓ {plural(step.sibling_count, 'other case')} passed", class_="relatives"))
         items.append(el("li", el("time", f"+{step.at_s:.3f} s"), el("span", _describe_step(step))))

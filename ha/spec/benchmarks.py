@@ -91,28 +91,28 @@ class TimedBenchmark(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=Tr
         return override_topology(self.topologies[self.topology], timings=self.timings)
 
 
-def with_real_etcd(shape: Topology) -> Topology:
+def with_real_etcd(topology: Topology) -> Topology:
     """Return the same topology on the real etcd, with which ours is compared."""
-    return override_topology(shape, engine="etcd")
+    return override_topology(topology, engine="etcd")
 
 
-def _check_engine(shape: Topology, path: str, report: Report) -> None:
+def _check_engine(topology: Topology, path: str, report: Report) -> None:
     """Report a topology on the real etcd: it would be compared with itself."""
-    if engine_of(shape, "etcd").is_real:
-        message = f"{shape.name!r} runs the real etcd, which is the reference"
+    if engine_of(topology, "etcd").is_real:
+        message = f"{topology.name!r} runs the real etcd, which is the reference"
         report(path, message, allowed="engine: pysyncobj")
 
 
-def _check_store_alone(shape: Topology, path: str, report: Report) -> None:
-    if not shape.store_alone:
-        report(path, f"{shape.name!r} has a control plane", allowed="a topology with nodes of role etcd only")
-    _check_engine(shape, path, report)
+def _check_store_alone(topology: Topology, path: str, report: Report) -> None:
+    if not topology.store_alone:
+        report(path, f"{topology.name!r} has a control plane", allowed="a topology with nodes of role etcd only")
+    _check_engine(topology, path, report)
 
 
-def _check_control_plane(shape: Topology, report: Report) -> None:
-    _check_engine(shape, "topology", report)
-    if shape.store_alone:
-        message = f"{shape.name!r} has no API server to create objects"
+def _check_control_plane(topology: Topology, report: Report) -> None:
+    _check_engine(topology, "topology", report)
+    if topology.store_alone:
+        message = f"{topology.name!r} has no API server to create objects"
         report("topology", message, allowed="a topology with a control plane")
 
 
@@ -305,11 +305,11 @@ class LoadBalancing(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_
     )
 
     def check(self, _present: Mapping[str, int], report: Report, /) -> None:
-        shape = self.shape
-        if not shape.count("load-balancer"):
-            report("topology", f"{shape.name!r} has no load balancer", allowed="several control-plane nodes")
-        if engine_of(shape, "load_balancer").is_real:
-            report("topology", f"{shape.name!r} has HAProxy, which is the reference", allowed="engine: embedded")
+        topology = self.shape
+        if not topology.count("load-balancer"):
+            report("topology", f"{topology.name!r} has no load balancer", allowed="several control-plane nodes")
+        if engine_of(topology, "load_balancer").is_real:
+            report("topology", f"{topology.name!r} has HAProxy, which is the reference", allowed="engine: embedded")
         report_duplicates([case.title for case in self.cases], "cases", "case", report)
 
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -29,12 +29,7 @@ from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
 from ha.spec.override import fit_timings, override_topology
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
 from ha.spec.vocabulary import (
-    ControlPlaneEngine,
-    Engine,
-    LoadBalancerEngine,
-    NetworkName,
     TimingsName,
-    TimingsPreset,
     WorldName,
 )
 
@@ -92,19 +87,8 @@ def load_benchmark(path: Path | str) -> Benchmark:
     return spec
 
 
-def load_topology(
-    path: Path | str,
-    *,
-    engine: Engine | None = None,
-    load_balancer: LoadBalancerEngine | None = None,
-    timings: TimingsPreset | None = None,
-    insecure: bool = False,
-    network: NetworkName | None = None,
-    control_plane: ControlPlaneEngine | None = None,
-    real: bool = False,
-    world: WorldName = "real",
-) -> Topology:
-    """Load a Topology, or that of a Scenario, from a file or by its name, and override what is given.
+def load_topology(path: Path | str, *, world: WorldName = "real", **overrides: Any) -> Topology:  # noqa: ANN401
+    """Load a Topology, or that of a Scenario, from a file or by its name, and apply `override_topology` to it.
 
     Raises SpecError, also if the topology cannot run in this world.
     """
@@ -113,16 +97,7 @@ def load_topology(
     topology = part.spec
     if not isinstance(topology, Topology):
         raise SpecError([_wrong_kind(path, document.spec, "a Topology or a Scenario")])
-    topology = override_topology(
-        topology,
-        engine=engine,
-        load_balancer=load_balancer,
-        timings=timings,
-        insecure=insecure,
-        network=network,
-        control_plane=control_plane,
-        real=real,
-    )
+    topology = override_topology(topology, **overrides)
     problems, report = part.problems()
     _check_topology(topology, world, report)
     problems.raise_any()

@@ -82,4 +82,4 @@ def test_every_violation_with_revisions_has_a_counterexample(batch):
         if found.verdict is False:
             acts = of_operations(found, columns)
             assert 1 <= len(acts) <= len(operations)
-            assert sum(act.guilty for act in acts) >= 1
+            assert sum(act.contradicts for act in acts) >= 1

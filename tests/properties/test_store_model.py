@@ -24,7 +24,7 @@ STEPS = 150
 def test_correct_store_has_no_violations(seed: int, lost: float, keys: int) -> None:
     history = LossyStore(seed, lost=lost, keys=keys).run(STEPS)
     Random(seed).shuffle(history)  # the order of records does not matter
-    assert violations(Facts.of(history), sole=True) == []
+    assert violations(Facts.of(history), is_only_client=True) == []
 
 
 def tampered(answer: StoreAnswer, random: Random) -> StoreAnswer:
@@ -59,7 +59,7 @@ def test_every_change_of_a_read_is_a_violation(seed: int) -> None:
     assert call.answer is not None
     changed = msgspec.structs.replace(call, answer=tampered(call.answer, random))
     history[index] = msgspec.structs.replace(history[index], store=changed)
-    assert violations(Facts.of(history), sole=True) != []
+    assert violations(Facts.of(history), is_only_client=True) != []
 
 
 def is_read_with_keys(operation: Operation) -> bool:

@@ -43,12 +43,7 @@ class Counterexample:
 
     @staticmethod
     def _show(one: Operation | Call, *, contradicts: bool) -> ShownOperation:
-        return _show_call(one, contradicts=contradicts) if isinstance(one, Call) else show(one, guilty=contradicts)
-
-
-def of_calls(violation: Linearizability, initial: Value) -> list[ShownOperation]:
-    """The counterexample of a history without revisions."""
-    return shrink_calls(violation, initial).shown()
+        return _show_call(one, contradicts=contradicts) if isinstance(one, Call) else show(one, contradicts=contradicts)
 
 
 def of_operations(violation: Linearizability, columns: Columns) -> list[ShownOperation]:
@@ -93,7 +88,7 @@ def _show_call(call: Call, *, contradicts: bool) -> ShownOperation:
         what=_describe_call(call),
         start=call.start,
         end=None if call.outcome == "info" else call.end,
-        guilty=contradicts,
+        contradicts=contradicts,
     )
 
 

@@ -315,7 +315,7 @@ def _show(record: Record, *, is_wrong: bool) -> ShownOperation:
         what=f"{'; '.join(parts)} -> revision {record.response.revision}",
         start=record.call_ns / 1e9,
         end=record.return_ns / 1e9,
-        guilty=is_wrong,
+        contradicts=is_wrong,
     )
 
 

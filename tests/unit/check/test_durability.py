@@ -87,7 +87,7 @@ def test_key_without_an_acknowledged_write_needs_no_final_read():
 def test_counterexample_shows_the_write_and_the_read_that_missed_it():
     (lost,) = lost_writes([create("a", "1", 5, 0, 1)], [read("a", None, 0, 8, 9)])
     written, missed = lost.counterexample()
-    assert (written.guilty, missed.guilty) == (False, True)
+    assert (written.contradicts, missed.contradicts) == (False, True)
     assert missed.what.startswith("read a -> ")
 
 

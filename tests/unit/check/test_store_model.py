@@ -9,13 +9,13 @@ from ha.history.store import Compact, Compare, Delete, Put, Range, StoreAnswer, 
 from tests.unit.check.store_ops import compact, delete, get, kv, put, store_op
 
 
-def assert_violation(*operations: Operation, of: str, sole: bool = True) -> None:
-    found = list(map(str, violations(Facts.of(operations), sole=sole)))
+def assert_violation(*operations: Operation, of: str, is_only_client: bool = True) -> None:
+    found = list(map(str, violations(Facts.of(operations), is_only_client=is_only_client)))
     assert any(of in sentence for sentence in found), found
 
 
-def assert_accepted(*operations: Operation, sole: bool = True) -> None:
-    assert violations(Facts.of(operations), sole=sole) == []
+def assert_accepted(*operations: Operation, is_only_client: bool = True) -> None:
+    assert violations(Facts.of(operations), is_only_client=is_only_client) == []
 
 
 A5 = put("a", "v", 5, 0, 1)
@@ -257,7 +257,7 @@ def test_compacted_revision_itself_stays_readable() -> None:
     assert_violation(A5, other, compact(5, 3, 4), REFUSED, of="refused as compacted, but no client compacted it")
     assert_accepted(A5, other, compact(6, 3, 4), REFUSED)
     assert_accepted(A5, other, store_op(Compact(6), 3, None), REFUSED)
-    assert_accepted(A5, other, compact(5, 3, 4), REFUSED, sole=False)
+    assert_accepted(A5, other, compact(5, 3, 4), REFUSED, is_only_client=False)
 
 
 def test_compacted_revisions_must_not_be_served() -> None:
@@ -290,7 +290,7 @@ def test_history_with_duplicate_values_is_rejected() -> None:
 
 
 def test_violation_describes_the_operations() -> None:
-    (sentence,) = map(str, violations(Facts.of([A5, get("a", None, 6, 2, 3)]), sole=True))
+    (sentence,) = map(str, violations(Facts.of([A5, get("a", None, 6, 2, 3)]), is_only_client=True))
     assert "store client 0 at etcd-1: range a -> revision 6, 0 keys [2.000000 s to 3.000000 s]" in sentence
     assert "put a = 'v' -> revision 5" in sentence
 

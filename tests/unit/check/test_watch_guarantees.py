@@ -52,10 +52,10 @@ def gone(key: str, revision: int, prev: Version | None = None) -> WatchedEvent:
 
 
 def found(
-    *stories: Watcher, store: Sequence[Operation] = (), objects: Sequence[Operation] = (), sole: bool = True
+    *stories: Watcher, store: Sequence[Operation] = (), objects: Sequence[Operation] = (), is_only_client: bool = True
 ) -> list[str]:
     records = [record for story in stories for record in story.records]
-    return [one.reason for one in violations(records, Facts.of(store), objects, sole=sole)]
+    return [one.reason for one in violations(records, Facts.of(store), objects, is_only_client=is_only_client)]
 
 
 def promises(*stories: Watcher, **more: Any) -> list[str]:
@@ -120,7 +120,7 @@ def test_watch_ends_as_compacted_only_after_a_compaction() -> None:
 
     assert promises(WHOLE, story(5), store=[compact(5, 0, 1)]) == []
     assert promises(WHOLE, story(5)) == ["resumable"], "no client compacted"
-    assert promises(WHOLE, story(5), sole=False) == []
+    assert promises(WHOLE, story(5), is_only_client=False) == []
     assert promises(WHOLE, story(3), store=[compact(3, 0, 1)]) == ["resumable"], "revision 3 was still readable"
 
 
@@ -160,7 +160,7 @@ def test_previous_version_may_be_compacted() -> None:
     assert promises(story) == ["prev_kv"]
     assert promises(story, store=[compact(5, 0, 1)]) == []
     assert promises(story, store=[compact(4, 0, 1)]) == ["prev_kv"]
-    assert promises(story, sole=False) == []
+    assert promises(story, is_only_client=False) == []
 
 
 def test_deleted_version_is_not_a_previous_version() -> None:

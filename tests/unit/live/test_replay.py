@@ -42,7 +42,7 @@ def test_every_frame_is_the_whole_cluster() -> None:
 def test_violation_opens_when_its_response_arrives() -> None:
     operations = [
         ShownOperation(client="client 1", what="write 7 -> ok", start=6.0, end=6.5),
-        ShownOperation(client="client 2", what="read -> <absent>", start=9.0, end=9.25, guilty=True),
+        ShownOperation(client="client 2", what="read -> <absent>", start=9.0, end=9.25, contradicts=True),
     ]
     checks = msgspec.structs.replace(sample().result.checks, lost_writes=1, counterexample=operations)
     page = render(failed(convicted_by=["durability"], checks=checks))

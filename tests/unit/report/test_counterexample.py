@@ -10,7 +10,7 @@ SVG = "{http://www.w3.org/2000/svg}"
 ACTS = [
     ShownOperation(client="client 1", what="write '1' -> ok", start=3, end=5),
     ShownOperation(client="client 2", what="write '<2>' -> unknown", start=4),
-    ShownOperation(client="client 2", what="read -> '3'", start=8, end=9, guilty=True),
+    ShownOperation(client="client 2", what="read -> '3'", start=8, end=9, contradicts=True),
 ]
 
 

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from ha.check.linearizability import check_columns
-from ha.check.linearizability.counterexample import of_calls, of_operations
+from ha.check.linearizability.counterexample import of_operations, shrink_calls
 from ha.check.linearizability.values import check
 from ha.history.columns import Columns
 from tests.unit.check.linearizability.test_values import call, cas
@@ -11,7 +11,7 @@ from tests.unit.check.ops import create, op, read, unknown, write
 def core(*calls, initial=None):
     found = check(calls, initial=initial)
     assert found.verdict is False
-    return of_calls(found, initial)
+    return shrink_calls(found, initial).shown()
 
 
 def words(acts):
@@ -31,7 +31,7 @@ def test_unrelated_operations_are_left_out():
     stale = [call("write", 200, 201, "1"), call("write", 202, 203, "2"), call("read", 204, 205, "1")]
     acts = core(*noise(0), *stale, *noise(300))
     assert words(acts) == ["write '1' -> ok", "write '2' -> ok", "read -> '1'"]
-    assert [act.guilty for act in acts] == [False, False, True]
+    assert [act.contradicts for act in acts] == [False, False, True]
 
 
 def test_read_of_a_value_without_a_writer_is_the_whole_counterexample():
@@ -78,7 +78,7 @@ def test_violation_shown_by_revisions_is_not_searched():
         read("a", "1", 5, 90, 91),
     )  # fmt: skip
     assert len(acts) == 2
-    assert [act.what for act in acts if act.guilty] == ["read a -> '1' at revision 5"]
+    assert [act.what for act in acts if act.contradicts] == ["read a -> '1' at revision 5"]
 
 
 def test_violation_found_by_search_is_shrunk():
@@ -86,7 +86,7 @@ def test_violation_found_by_search_is_shrunk():
     before = [create("b", "1", 3, 0, 1), *(read("b", "1", 3, 1 + n, 2 + n) for n in range(50))]
     acts = violation(*before, create("a", "1", 5, 0, 1), op("delete", "a", 60, 61), read("a", "1", 5, 70, 71))
     assert words(acts) == ["create a = '1' -> ok, revision 5", "delete a -> ok", "read a -> '1' at revision 5"]
-    assert [act.guilty for act in acts] == [False, False, True]
+    assert [act.contradicts for act in acts] == [False, False, True]
 
 
 def test_write_of_the_value_read_is_never_left_out():

@@ -8,12 +8,12 @@ from ha.check.linearizability import check
 from tests.unit.check.ops import cas, create, op, read, unknown, write
 
 
-def assert_violation(*operations, of: str, guilty=()):
+def assert_violation(*operations, of: str, contradicts=()):
     result = check(operations)
     assert result.verdict is False
     assert of in result.explanation[0]
     assert len(result.explanation) == 1 + len(result.operations)
-    for operation in guilty:
+    for operation in contradicts:
         assert operation in result.operations
     return result
 
@@ -47,7 +47,7 @@ def test_gaps_between_revisions_are_allowed():
 def test_stale_read_is_a_violation():
     stale = read("a", "1", 5, 4, 5)
     overwrite = write("a", "2", 7, 2, 3)
-    assert_violation(create("a", "1", 5, 0, 1), overwrite, stale, of="stale read", guilty=[stale, overwrite])
+    assert_violation(create("a", "1", 5, 0, 1), overwrite, stale, of="stale read", contradicts=[stale, overwrite])
 
 
 def test_read_concurrent_with_a_write_may_see_either_value():
@@ -80,7 +80,7 @@ def test_read_is_stale_if_another_key_shows_a_later_revision():
 def test_lost_update_is_a_violation():
     first = cas("a", "2", 5, 7, 2, 3)
     second = cas("a", "3", 5, 9, 2, 4)
-    assert_violation(create("a", "1", 5, 0, 1), first, second, of="lost update", guilty=[first, second])
+    assert_violation(create("a", "1", 5, 0, 1), first, second, of="lost update", contradicts=[first, second])
 
 
 def test_cas_compares_revisions_and_not_values():
@@ -115,7 +115,7 @@ def test_absent_key_proves_that_its_deletion_took_effect():
     earlier += [write("b", "2", 6, 1, 99)]
     absent = read("a", None, 0, 2, 3)
     assert_linearizable(*earlier, absent, read("b", "2", 6, 4, 5))
-    assert_violation(*earlier, absent, read("b", "1", 3, 4, 5), of="stale read", guilty=[absent])
+    assert_violation(*earlier, absent, read("b", "1", 3, 4, 5), of="stale read", contradicts=[absent])
 
 
 def test_lost_write_is_a_violation():
@@ -124,7 +124,7 @@ def test_lost_write_is_a_violation():
 
 def test_value_without_a_writer_is_a_violation():
     phantom = read("a", "x", 7, 2, 3)
-    assert_violation(create("a", "1", 5, 0, 1), phantom, of="phantom", guilty=[phantom])
+    assert_violation(create("a", "1", 5, 0, 1), phantom, of="phantom", contradicts=[phantom])
 
 
 def test_value_of_another_revision_is_a_violation():
@@ -178,7 +178,7 @@ def test_unknown_cas_may_take_effect_only_over_its_revision():
     base = [create("a", "1", 5, 0, 1), write("a", "2", 6, 2, 3)]
     late = unknown("cas", "a", "3", 2, expected=5)
     assert_linearizable(*base, late)
-    assert_violation(*base, late, read("a", "3", 7, 4, 5), of="lost update", guilty=[late])
+    assert_violation(*base, late, read("a", "3", 7, 4, 5), of="lost update", contradicts=[late])
 
 
 def test_deleted_key_can_be_created_again():
@@ -251,7 +251,7 @@ def test_unattributed_revision_needs_a_writer_of_its_value():
 
 def test_refusal_with_the_current_revision_counts_as_a_read():
     stale = op("cas", "a", 4, 5, "fail", value="9", expected=3, revision=5)
-    assert_violation(create("a", "1", 5, 0, 1), write("a", "2", 6, 2, 3), stale, of="stale read", guilty=[stale])
+    assert_violation(create("a", "1", 5, 0, 1), write("a", "2", 6, 2, 3), stale, of="stale read", contradicts=[stale])
 
 
 def test_cas_refused_at_its_expected_revision_is_a_violation():
@@ -357,7 +357,7 @@ def test_absent_key_with_several_possible_intervals_constrains_other_keys():
 
 def test_revision_has_one_value_even_if_the_value_written_is_unknown():
     seen = read("a", "x", 3, 2, 3), read("a", "y", 3, 4, 5)
-    assert_violation(create("a", None, 3, 0, 1), *seen, of="seen with two different contents", guilty=seen)
+    assert_violation(create("a", None, 3, 0, 1), *seen, of="seen with two different contents", contradicts=seen)
     assert_linearizable(create("a", None, 3, 0, 1), *seen[:1], read("a", "x", 3, 4, 5))
     assert_violation(op("write", "a", 0, 1), *seen, of="seen with two different contents")
 
