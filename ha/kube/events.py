@@ -14,7 +14,7 @@ import trio
 
 from ha.http import HttpError
 from ha.kube.client import KubeClient
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.kinds import EVENT, Kind, Object
 from ha.kube.meta import timestamp
 from ha.world import Host
@@ -97,12 +97,8 @@ class EventRecorder:
         if known is not None:
             repeated = {"count": known["count"] + 1, "lastTimestamp": event["lastTimestamp"]}
             meta = known["metadata"]
-            try:
+            with Tolerating(404):  # expired: create a new one
                 self._known[key] = await self._client.patch(EVENT, meta["name"], meta["namespace"], repeated)
-            except ApiError as error:
-                if error.status != 404:  # expired: create a new one
-                    raise
-            else:
                 return
         self._known[key] = await self._client.create(EVENT, event)
         if len(self._known) > _REMEMBERED:

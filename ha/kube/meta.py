@@ -129,3 +129,8 @@ def parse_time(text: str) -> float:
     if moment.tzinfo is None:
         raise ValueError(f"time without a time zone: {text!r}")
     return moment.timestamp()
+
+
+def is_terminal(pod: Object) -> bool:
+    """Report whether a Pod has succeeded or failed."""
+    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")

@@ -35,8 +35,7 @@ class Eviction:
     async def evict(self, namespace: str, name: str, options: DeleteOptions) -> None:
         """Raises ApiError: 429 if the budget does not allow it now."""
         pods = self._registry.strategies[POD]
-        entry = await self._reader.get(pods, namespace, name, "")
-        pod = pods.codec.decode(entry.raw, entry.revision)
+        pod = await self._reader.read(POD, namespace, name)
         budget = await self._find_budget(namespace, pod) if _needs_budget(pod) else None
         if budget is not None and not _may_ignore(budget, pod):
             await self._decrement(namespace, budget["metadata"]["name"], name, dry_run=bool(options.dry_run))

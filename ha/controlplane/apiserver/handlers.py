@@ -79,7 +79,7 @@ class Handlers:
         self._deletion = Deletion(registry)
         self._eviction = Eviction(registry, reader, self._deletion)
         self._access = access
-        self._node_proxy = NodeProxy(registry, reader, net, kubelet_tls)
+        self._node_proxy = NodeProxy(reader, net, kubelet_tls)
         self._proxy = Proxy(registry, reader, net, kubelet_tls)
         self._computed = ComputedObjects(registry, reader, health, with_tls(net, kubelet_tls))
         self._verbs: Mapping[str, _Handler] = {

@@ -8,13 +8,12 @@ from __future__ import annotations
 import trio
 
 from ha.controlplane.apiserver.reading import Reader
-from ha.controlplane.apiserver.registry import Registry
 from ha.controlplane.apiserver.routing import Route
 from ha.http import Request, Response, Tunnel
 from ha.http.forwarding import forward
 from ha.kube import errors
 from ha.kube.errors import ApiError
-from ha.kube.kinds import NODE, POD, Kind, Object
+from ha.kube.kinds import NODE, POD, Object
 from ha.world import Address, Credentials, Network, Stream, with_tls
 
 PATHS = {"attach": "attach", "exec": "exec", "log": "containerLogs", "portforward": "portForward"}
@@ -24,14 +23,14 @@ _KUBELET_PORT = 10250
 
 
 class NodeProxy:
-    def __init__(self, registry: Registry, reader: Reader, net: Network, kubelet_tls: Credentials | None) -> None:
-        self._registry, self._reader, self._net = registry, reader, net
+    def __init__(self, reader: Reader, net: Network, kubelet_tls: Credentials | None) -> None:
+        self._reader, self._net = reader, net
         self._kubelets = with_tls(net, kubelet_tls)
 
     async def connect(self, request: Request, route: Route) -> Response | Tunnel:
         """Connect to the kubelet and forward the request. Raises ApiError."""
         assert route.name is not None, "a subresource has a name"
-        pod = await self._read(POD, route.namespace, route.name)
+        pod = await self._reader.read(POD, route.namespace, route.name)
         path = f"/{PATHS[route.subresource]}/{route.namespace}/{route.name}"
         if route.subresource != "portforward":
             path += f"/{_container(pod, request.query.get('container', ''))}"
@@ -40,16 +39,11 @@ class NodeProxy:
             return Response(204)
         if not node:
             raise errors.bad_request(f"pod {route.name} does not have a host assigned")
-        kubelet = await self._dial(await self._read(NODE, None, node))
+        kubelet = await self._dial(await self._reader.read(NODE, None, node))
         try:
             return await forward(request, f"{path}?{request.target.partition('?')[2]}", kubelet, self._net)
         except trio.BrokenResourceError as error:
             raise _unreachable(node, error) from error
-
-    async def _read(self, kind: Kind, namespace: str | None, name: str) -> Object:
-        strategy = self._registry.strategies[kind]
-        entry = await self._reader.get(strategy, namespace, name, "")
-        return strategy.codec.decode(entry.raw, entry.revision)
 
     async def _dial(self, node: Object) -> Stream:
         address, name = kubelet_address(node), node["metadata"]["name"]

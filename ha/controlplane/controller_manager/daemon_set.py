@@ -19,7 +19,7 @@ from ha.controlplane.controller_manager.rollout import resolve
 from ha.controlplane.manager import Key
 from ha.kube.conditions import condition_status
 from ha.kube.kinds import CONTROLLER_REVISION, DAEMON_SET, NODE, POD, Kind, Object
-from ha.kube.meta import is_deleting, labels_of, name_of, object_key, uid_of
+from ha.kube.meta import is_deleting, is_terminal, labels_of, name_of, object_key, uid_of
 from ha.kube.node_affinity import accepts_node, require_node, required_node
 from ha.kube.taints import NOT_READY, UNREACHABLE, UNSCHEDULABLE, find_untolerated_taint
 
@@ -105,7 +105,7 @@ def next_pods(
     """Return the nodes on which to create a Pod, and the Pods to delete."""
     missing, surplus, old = [], [], {}
     for name, node in nodes.items():
-        ended = [p for p in node.pods if (p.get("status") or {}).get("phase") in ("Succeeded", "Failed")]
+        ended = [p for p in node.pods if is_terminal(p)]
         running = sorted((p for p in node.pods if p not in ended and not is_deleting(p)), key=_age)
         surplus += [p for p in ended if not is_deleting(p)]
         if not node.stays:

@@ -20,6 +20,7 @@ from ha.kube.meta import (
     controller_of,
     is_controlled_by,
     is_deleting,
+    is_terminal,
     labels_of,
     object_key,
     owner_reference,
@@ -181,8 +182,7 @@ class DeploymentController(Controller):
             await self._resize(deployment, replica_set, 0, replicas)
         namespace, uids = deployment["metadata"]["namespace"], {r["metadata"]["uid"] for r in old}
         running = any(
-            (controller_of(p) or {}).get("uid") in uids
-            and (p.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
+            (controller_of(p) or {}).get("uid") in uids and not is_terminal(p)
             for p in self._informers[POD].list()
             if p["metadata"]["namespace"] == namespace
         )

@@ -22,7 +22,7 @@ from ha.kube.kinds import (
     Kind,
     Object,
 )
-from ha.kube.meta import controller_of, is_deleting, labels_of, object_key, parse_time, uid_of
+from ha.kube.meta import controller_of, is_deleting, is_terminal, labels_of, object_key, parse_time, uid_of
 from ha.kube.selectors import budget_selector
 
 _SCALABLE = {kind.kind: kind for kind in (DEPLOYMENT, REPLICA_SET, REPLICATION_CONTROLLER, STATEFUL_SET)}
@@ -57,9 +57,7 @@ class DisruptionController(Controller):
         pods = [
             p
             for p in self._informers[POD].list()
-            if _shares_namespace(budget, p)
-            and selector.matches(labels_of(p))
-            and (p.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
+            if _shares_namespace(budget, p) and selector.matches(labels_of(p)) and not is_terminal(p)
         ]
         now_s, shown = self._host.wall_clock(), budget.get("status") or {}
         present = {p["metadata"]["name"] for p in pods if not is_deleting(p)}

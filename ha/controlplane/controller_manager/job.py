@@ -32,7 +32,7 @@ from ha.controlplane.controller_manager.pod_failure_policy import match_failure
 from ha.controlplane.controller_manager.pod_owner import BURST, PodOwnerController, is_active, names_of
 from ha.controlplane.manager import Context, Key
 from ha.kube.conditions import condition, condition_status, with_condition
-from ha.kube.errors import ApiError, Tolerating
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import JOB, POD, Object
 from ha.kube.meta import (
     controller_of,
@@ -87,12 +87,8 @@ class JobController(PodOwnerController):
 
     async def reconcile_gone(self, key: Key) -> float | None:
         """Let the Pods of a deleted Job go."""
-        try:
+        with Tolerating(404):
             await self._client.get(JOB, key[1], key[0])
-        except ApiError as error:
-            if error.status != 404:
-                raise
-        else:
             return None  # the informer will show it
         pods = [pod for owned in self._pods.values() for pod in owned.values() if _is_tracked(pod)]
         for pod in pods:

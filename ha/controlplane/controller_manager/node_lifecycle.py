@@ -22,7 +22,7 @@ import trio
 
 from ha.controlplane.manager import Context, Controller, Key
 from ha.kube.conditions import condition, condition_status, with_condition
-from ha.kube.errors import ApiError
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import LEASE, NODE, POD, Kind, Object
 from ha.kube.taints import NOT_READY, UNREACHABLE, UNSCHEDULABLE
 
@@ -137,14 +137,10 @@ class NodeLifecycleController(Controller):
         status, meta = pod["status"], pod["metadata"]
         ready = {**(condition(pod, "Ready") or {}), "type": "Ready", "status": "False"}
         conditions = with_condition(status.get("conditions"), ready, self._now())
-        try:
+        with Tolerating(404, 409):  # gone or changed: the next period handles it
             await self._client.update(
                 POD, {**pod, "status": {**status, "conditions": conditions}}, subresource="status"
             )
-        except ApiError as error:
-            if error.status not in (404, 409):  # gone or changed: the next period handles it
-                raise
-        else:
             self._events.record(POD, pod, "NodeNotReady", "Node is not ready", type="Warning")
             self._host.log("marked pod unready", pod=f"{meta['namespace']}/{meta['name']}")
 

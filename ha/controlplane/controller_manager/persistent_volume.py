@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from ha.controlplane.manager import Controller, Key
-from ha.kube.errors import ApiError, Tolerating
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Kind, Object
 from ha.kube.meta import annotations_of, is_deleting, name_of, object_key, uid_of
 from ha.kube.volumes import (
@@ -128,12 +128,8 @@ class PersistentVolumeController(Controller):
             self._report_failure(claim, f'failed to provision volume with StorageClass "{class_name}": {problem}')
             return
         volume = new_volume(claim, storage_class, str(node))
-        try:
+        with Tolerating("AlreadyExists"):
             await self._client.create(PERSISTENT_VOLUME, volume)
-        except ApiError as error:
-            if error.reason != "AlreadyExists":
-                raise
-        else:
             text = f"Successfully provisioned volume {name_of(volume)}"
             self._events.record(PERSISTENT_VOLUME_CLAIM, claim, "ProvisioningSucceeded", text)
 

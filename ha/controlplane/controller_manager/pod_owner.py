@@ -22,6 +22,7 @@ from ha.kube.kinds import POD, Kind, Object
 from ha.kube.meta import (
     controller_of,
     is_deleting,
+    is_terminal,
     labels_of,
     object_key,
     owner_reference,
@@ -284,7 +285,7 @@ def names_of(pods: Iterable[Object]) -> list[str]:
 
 def is_active(pod: Object) -> bool:
     """Whether a Pod has neither finished nor been deleted."""
-    return (pod.get("status") or {}).get("phase") not in ("Succeeded", "Failed") and not is_deleting(pod)
+    return not is_terminal(pod) and not is_deleting(pod)
 
 
 def available_in_s(pod: Object, min_ready_s: float, wall_s: float) -> float | None:

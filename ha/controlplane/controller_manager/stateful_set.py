@@ -18,7 +18,7 @@ from ha.controlplane.controller_manager.revisions import HASH, RevisionedControl
 from ha.kube.conditions import condition_status
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONTROLLER_REVISION, PERSISTENT_VOLUME_CLAIM, POD, STATEFUL_SET, Object
-from ha.kube.meta import is_deleting, labels_of, owner_reference, uid_of
+from ha.kube.meta import is_deleting, is_terminal, labels_of, owner_reference, uid_of
 
 _NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 _INDEX_LABEL = "apps.kubernetes.io/pod-index"
@@ -126,7 +126,7 @@ def next_step(owner: Object, pods: list[Object], available: set[str], update: st
         pod = by_ordinal.get(ordinal)
         if pod is None:
             created.append(ordinal)
-        elif _has_ended(pod) and not is_deleting(pod):
+        elif is_terminal(pod) and not is_deleting(pod):
             deleted.append(pod)  # its successor needs the name
         if len(created) == BURST or (one_by_one and not _is_available(pod, available)):
             return created, deleted
@@ -157,7 +157,7 @@ def _next_replaced(owner: Object, by_ordinal: Mapping[int, Object], available: s
 
 def next_status(owner: Object, pods: list[Object], available: set[str], current: str, update: str) -> Object:
     """Return the status. An update is complete when all Pods have the newest revision and are ready."""
-    existing = [p for p in pods if not _has_ended(p)]
+    existing = [p for p in pods if not is_terminal(p)]
     active = [p for p in existing if not is_deleting(p)]
     updated = sum(labels_of(p).get(HASH) == update for p in active)
     ready = sum(condition_status(p, "Ready") == "True" for p in existing)
@@ -195,7 +195,3 @@ def _by_ordinal(owner: Object, pods: list[Object]) -> dict[int, Object]:
 
 def _is_available(pod: Object | None, available: set[str]) -> bool:
     return pod is not None and uid_of(pod) in available and not is_deleting(pod)
-
-
-def _has_ended(pod: Object) -> bool:
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")

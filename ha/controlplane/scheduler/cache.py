@@ -20,7 +20,7 @@ from math import ceil
 
 from ha.kube.conditions import condition_status
 from ha.kube.kinds import Object
-from ha.kube.meta import controller_of, labels_of
+from ha.kube.meta import controller_of, is_terminal, labels_of
 from ha.kube.node_affinity import REQUIRED, affinity_terms
 from ha.kube.quantity import parse_quantity
 from ha.kube.taints import NOT_READY, UNREACHABLE, UNSCHEDULABLE
@@ -246,11 +246,6 @@ class Cache:
     def _drop_if_unused(self, info: NodeInfo) -> None:
         if not info.exists and not info.pods and not info.nominated:
             del self._nodes[info.name]
-
-
-def is_terminal(pod: Object) -> bool:
-    """Whether the Pod has finished and uses no resources."""
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
 def _quantity(resources: Object, name: str) -> Fraction:

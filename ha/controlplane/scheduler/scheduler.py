@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import trio
 
-from ha.controlplane.scheduler.cache import Cache, PodInfo, is_terminal
+from ha.controlplane.scheduler.cache import Cache, PodInfo
 from ha.controlplane.scheduler.placement import NO_NODES, Unschedulable, place, suits
 from ha.controlplane.scheduler.preemption import Budget, Preemption, find_victims
 from ha.controlplane.scheduler.topology import depends_on_others
@@ -28,11 +28,11 @@ from ha.controlplane.scheduler.volumes import PodVolumes, VolumeBinder
 from ha.http import HttpError
 from ha.kube.client import KubeClient
 from ha.kube.conditions import condition, with_condition
-from ha.kube.errors import ApiError
+from ha.kube.errors import ApiError, Tolerating
 from ha.kube.events import EventRecorder
 from ha.kube.informer import Informer
 from ha.kube.kinds import NODE, POD, POD_DISRUPTION_BUDGET, Object
-from ha.kube.meta import is_deleting, labels_of, object_key, timestamp
+from ha.kube.meta import is_deleting, is_terminal, labels_of, object_key, timestamp
 from ha.kube.selectors import from_label_selector
 from ha.kube.volumes import claim_names
 from ha.kube.workqueue import Key, WorkQueue, run_worker
@@ -249,12 +249,8 @@ class Scheduler:
         return any(other is not None and is_deleting(other) for other in lower)
 
     async def _delete_victim(self, victim: PodInfo, pod: PodInfo, node: str) -> None:
-        try:
+        with Tolerating(404, 409):  # gone, or replaced by another Pod of the same name
             await self._client.delete(POD, victim.name, victim.namespace, uid=victim.uid)
-        except ApiError as error:
-            if error.status not in (404, 409):  # gone, or replaced by another Pod of the same name
-                raise
-        else:
             meta = {"name": victim.name, "namespace": victim.namespace, "uid": victim.uid}
             self._events.record(POD, {"metadata": meta}, "Preempted", f"Preempted by pod {pod.uid} on node {node}")
 
