@@ -40,16 +40,8 @@ _OURS, _ETCD = "ours", "etcd"
 _JSON, _GRPC, _MULTIPLEXED = "JSON", "gRPC", "gRPC, shared"
 _APIS = {_OURS: (_JSON, _MULTIPLEXED), _ETCD: (_GRPC, _MULTIPLEXED)}
 """Each store's fastest API with one connection per client, and with a shared one. etcd's JSON gateway is slower."""
-_PATHS: dict[StoreOperation, str] = {
-    "put": "/v3/kv/put",
-    "read": "/v3/kv/range",
-    "serializable-read": "/v3/kv/range",
-}
-_METHODS: dict[StoreOperation, str] = {
-    "put": "/etcdserverpb.KV/Put",
-    "read": "/etcdserverpb.KV/Range",
-    "serializable-read": "/etcdserverpb.KV/Range",
-}
+_PATHS = {PutRequest: "/v3/kv/put", RangeRequest: "/v3/kv/range"}
+_METHODS = {PutRequest: "/etcdserverpb.KV/Put", RangeRequest: "/etcdserverpb.KV/Range"}
 _encode = msgspec.json.Encoder().encode
 
 
@@ -90,7 +82,7 @@ class _Store:
     async def request(self, client: Client, operation: StoreOperation, message: PutRequest | RangeRequest) -> bytes:
         """The body of the response. Raises CannotMeasureError for any status but 200."""
         try:
-            response = await client.request("POST", _PATHS[operation], body=_encode(message), timeout_s=_TIMEOUT_S)
+            response = await client.request("POST", _PATHS[type(message)], body=_encode(message), timeout_s=_TIMEOUT_S)
         except HttpError as error:
             raise CannotMeasureError(f"{self.up.engine}: {operation}: {error}") from error
         if response.status != 200:
@@ -157,7 +149,7 @@ async def _measure(store: _Store, api: str, case: ThroughputCase, duration_s: fl
     servers = [await store.leader()] if case.ask == "leader" else list(store.up.plan.members.values())
     message, is_grpc = store.requests[case.operation][0], api != _JSON
     request = h2load.Request(
-        path=(_METHODS if is_grpc else _PATHS)[case.operation],
+        path=(_METHODS if is_grpc else _PATHS)[type(message)],
         body=MESSAGES.encode(message) if is_grpc else _encode(message),
         grpc=is_grpc,
         is_multiplexed=api == _MULTIPLEXED,

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 from itertools import count
+from typing import Any
 
 import trio
 
@@ -85,19 +86,9 @@ class Connection:
             return unanswered(error)
         return interpret(response)
 
-    def _begin(
-        self,
-        type_: OperationType,
-        key: str,
-        *,
-        value: str | None = None,
-        expected: int | None = None,
-        store: StoreCall | None = None,
-    ) -> Operation:
+    def _begin(self, type_: OperationType, key: str, **fields: Any) -> Operation:  # noqa: ANN401  (see Recorder.begin)
         late_s, self.late_s = self.late_s, 0.0
-        return self._recorder.begin(
-            self.workload, self.number, type_, key, value=value, expected=expected, store=store, late_s=late_s
-        )
+        return self._recorder.begin(self.workload, self.number, type_, key, late_s=late_s, **fields)
 
     async def _complete(self, begun: Operation, reply: Reply) -> Operation:
         """Record the reply. Disconnect if the request was not served."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from abc import abstractmethod
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -13,7 +14,7 @@ from ha.cluster.workloads.clients import ApiClient, Connection, StoreClient
 from ha.concurrency import gather
 from ha.history import Operation
 from ha.kube.client import KubeClient
-from ha.workload import Arrivals, Context
+from ha.workload import Arrivals, Context, Driver
 from ha.world import Address
 
 C = TypeVar("C", bound=Connection)
@@ -91,24 +92,39 @@ def share(keys: Sequence[str], client: C, clients: Sequence[C]) -> Sequence[str]
     return keys[client.number :: len(clients)]
 
 
-async def read_all(clients: Sequence[ApiClient], keys: Sequence[str], *, patience_s: float) -> list[Operation]:
-    """Read every key until it succeeds. A client that runs out of time skips the rest of its keys.
+class ApiDriver(Driver):
+    """A workload whose clients take turns to use the API. It reads back the ConfigMaps in `_keys`."""
 
-    There is no list request: an API server may serve it from a cache, even if the store has lost the data.
-    """
-    final: list[Operation] = []
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context
+        self._clients = context.api_clients()
+        self._keys: list[str] = []
 
-    async def read(client: ApiClient, key: str) -> str | None:
-        operation = await client.invoke("read", key)
-        if operation.outcome != "ok":
-            return f"{key}: {operation.error}"
-        final.append(operation)
-        return None
+    @abstractmethod
+    async def _turn(self, client: ApiClient) -> None:
+        """Perform one operation."""
 
-    async def work(client: ApiClient) -> None:
-        for key in share(keys, client, clients):
-            if await retry(client, partial(read, client, key), patience_s=patience_s) is not None:
-                return
+    async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
+        await take_turns(self._clients, arrivals, self._turn, until)
 
-    await for_each(clients, work)
-    return final
+    async def read_back(self) -> Sequence[Operation]:
+        """Read every key until it succeeds. A client that runs out of time skips the rest of its keys.
+
+        There is no list request: an API server may serve it from a cache, even if the store has lost the data.
+        """
+        final: list[Operation] = []
+
+        async def read(client: ApiClient, key: str) -> str | None:
+            operation = await client.invoke("read", key)
+            if operation.outcome != "ok":
+                return f"{key}: {operation.error}"
+            final.append(operation)
+            return None
+
+        async def work(client: ApiClient) -> None:
+            for key in share(self._keys, client, self._clients):
+                if await retry(client, partial(read, client, key), patience_s=self._context.patience_s) is not None:
+                    return
+
+        await for_each(self._clients, work)
+        return final

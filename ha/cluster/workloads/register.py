@@ -10,24 +10,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-import trio
-
 from ha.cluster.workloads.clients import ApiClient
-from ha.cluster.workloads.context import ClusterContext, for_each, read_all, retry, share, take_turns
-from ha.history import Operation, OperationType
+from ha.cluster.workloads.context import ApiDriver, ClusterContext, for_each, retry, share
+from ha.history import OperationType
 from ha.workload import NotSetUpError
-from ha.workload.pacing import Arrivals
 from ha.world import Random
 
 _WRITES = 0.2
 _CAS = 0.5
 
 
-class Register:
+class Register(ApiDriver):
     def __init__(self, context: ClusterContext) -> None:
-        self._context = context
+        super().__init__(context)
         self._keys = [f"{context.name}-{number}" for number in range(context.spec.keys)]
-        self._clients = context.api_clients()
         self._seen: dict[ApiClient, tuple[str, int] | None] = {}
 
     async def set_up(self) -> None:
@@ -43,12 +39,6 @@ class Register:
         await for_each(self._clients, work)
         if errors:
             raise NotSetUpError(f"workload {self._context.name}: {errors[0]}")
-
-    async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
-        await take_turns(self._clients, arrivals, self._turn, until)
-
-    async def read_back(self) -> Sequence[Operation]:
-        return await read_all(self._clients, self._keys, patience_s=self._context.patience_s)
 
     async def _turn(self, client: ApiClient) -> None:
         type_, key, expected = _choose(client.random, self._keys, self._seen.get(client))

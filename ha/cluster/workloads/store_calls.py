@@ -55,25 +55,15 @@ _REFUSALS: Final[dict[str, Refusal]] = {
     FUTURE_REVISION.message: "future",
     LEASE_NOT_FOUND.message: "lease-not-found",
 }
-_PATHS: Final[dict[type[StoreRequest], str]] = {
-    Range: "/v3/kv/range",
-    Put: "/v3/kv/put",
-    Delete: "/v3/kv/deleterange",
-    Txn: "/v3/kv/txn",
-    Compact: "/v3/kv/compaction",
-    LeaseGrant: "/v3/lease/grant",
-    LeaseKeepAlive: "/v3/lease/keepalive",
-    LeaseRevoke: "/v3/lease/revoke",
-}
-_TYPES: Final[dict[type[StoreRequest], OperationType]] = {
-    Range: "read",
-    Put: "write",
-    Delete: "delete",
-    Txn: "txn",
-    Compact: "compact",
-    LeaseGrant: "lease",
-    LeaseKeepAlive: "lease",
-    LeaseRevoke: "lease",
+_CALLS: Final[dict[type[StoreRequest], tuple[OperationType, str]]] = {
+    Range: ("read", "/v3/kv/range"),
+    Put: ("write", "/v3/kv/put"),
+    Delete: ("delete", "/v3/kv/deleterange"),
+    Txn: ("txn", "/v3/kv/txn"),
+    Compact: ("compact", "/v3/kv/compaction"),
+    LeaseGrant: ("lease", "/v3/lease/grant"),
+    LeaseKeepAlive: ("lease", "/v3/lease/keepalive"),
+    LeaseRevoke: ("lease", "/v3/lease/revoke"),
 }
 _ANSWERS: Final[
     dict[
@@ -91,7 +81,7 @@ _ANSWERS: Final[
 def type_of(request: StoreRequest) -> OperationType:
     if isinstance(request, Txn) and {type(op) for op in (*request.success, *request.failure)} == {Range}:
         return "read"  # its success does not show that the store accepts writes
-    return _TYPES[type(request)]
+    return _CALLS[type(request)][0]
 
 
 def key_of(request: StoreRequest) -> str:
@@ -111,7 +101,7 @@ def key_of(request: StoreRequest) -> str:
 
 
 def path(request: StoreRequest) -> str:
-    return _PATHS[type(request)]
+    return _CALLS[type(request)][1]
 
 
 def body(request: StoreRequest) -> bytes:
