@@ -142,6 +142,7 @@ def _recorded(spec: CheckerSpeed, cases: list[CheckerCase], session: Session[_Fi
 MEASURE = Measure(
     reference="none; the figures of another checker are in a separate table",
     figures=_Figures,
+    cases=lambda spec: [case.title for case in spec.cases],
     run=_run,
     summarize=_summarize,
 )

@@ -194,6 +194,7 @@ def _summarize(spec: Failover, session: Session[_Figures]) -> Measured:
 MEASURE = Measure(
     reference="the real etcd with the same timeouts",
     figures=_Figures,
+    cases=lambda spec: [case.title for case in spec.cases],
     run=_run,
     summarize=_summarize,
 )

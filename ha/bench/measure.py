@@ -149,14 +149,14 @@ class Measure:
     """The reference of the rows, in a sentence."""
     figures: Any
     """The type of the figures of one step."""
+    cases: Callable[[Any], Sequence[str]]
+    """The cases, which are measured once in every round."""
     run: Callable[[Any, Session[Any]], None]
     """Measures the pending steps. Must not be called within trio. Raises CannotMeasureError, and SpecError when this
     machine lacks a program.
     """
     summarize: Callable[[Any, Session[Any]], Measured]
     """Rows and tables for the finished steps."""
-    cases: Callable[[Any], Sequence[str]] = lambda spec: [case.title for case in spec.cases]
-    """The cases, which are measured once in every round."""
 
 
 def rotated(items: Sequence[T], round_: int) -> list[T]:

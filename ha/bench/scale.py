@@ -203,6 +203,7 @@ def _cells(case: ScaleCase, figures: Callable[..., list[float]], side: str) -> S
 MEASURE = Measure(
     reference="the same control plane with the real etcd",
     figures=_Sides,
+    cases=lambda spec: [case.title for case in spec.cases],
     run=_run,
     summarize=_summarize,
 )

@@ -237,6 +237,7 @@ def _table(session: Session[_ByStore], store: str) -> FigureTable:
 MEASURE = Measure(
     reference="the real etcd through gRPC. Each store counts with the faster of two APIs",
     figures=_ByStore,
+    cases=lambda spec: [case.title for case in spec.cases],
     run=_run,
     summarize=_summarize,
 )
