@@ -152,9 +152,7 @@ def _value(field: inspect.Field) -> str:
         return "[mutants](mutants.md), a list" if inner is not type_ else "a [mutant](mutants.md)"
     if isinstance(inner, inspect.StructType):
         return f"[{inner.cls.__name__}](#{inner.cls.__name__.lower()})" + (", a list" if inner is not type_ else "")
-    if isinstance(type_, inspect.DictType):
-        value = unwrap(type_.value_type)
-        assert isinstance(value, inspect.StructType)
+    if isinstance(type_, inspect.DictType) and isinstance(value := unwrap(type_.value_type), inspect.StructType):
         return f"[{value.cls.__name__}](#{value.cls.__name__.lower()}) by {describe_type(type_.key_type)}"
     return describe_type(field.type)
 
