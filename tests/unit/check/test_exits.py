@@ -78,11 +78,13 @@ def test_faults_that_end_no_process_explain_no_exit(fault):
         "clock-offset",
         "clock-rate",
         "delay",
+        "packet-loss",
         "partition",
         "refuse",
         "reset",
         "ring-partition",
         "slow-disk",
+        "throttle",
     }
     assert unexplained([ended("etcd")], [killed(fault=fault)], NODES) == [ended("etcd")]
 
