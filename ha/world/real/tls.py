@@ -190,7 +190,9 @@ class TlsClient:
         try:
             await self._wait_session(server)
             if server in self._sessions:
-                return await self._handshake(transport, server)
+                with trio.move_on_after(_HANDSHAKE_S):  # a server that loses its power meanwhile sends no reset
+                    return await self._handshake(transport, server)
+                raise TimeoutError("no TLS handshake in time")  # noqa: TRY301  (the handler closes the transport)
         except BaseException:
             await trio.aclose_forcefully(transport)
             raise

@@ -366,7 +366,6 @@ async def open_world(
             finally:
                 await world.aclose()
     except BaseExceptionGroup as group:
-        # The tasks of this nursery raise nothing, so the group contains only what the body raised.
         failure = group.exceptions[0] if len(group.exceptions) == 1 else group
     if world.lost is not None and (failure is None or isinstance(failure, Exception)):
         raise WorldLostError(f"{world.lost}; see {directory}/logs/world/zygote.log") from failure

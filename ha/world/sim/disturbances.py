@@ -9,6 +9,7 @@ from typing import NamedTuple
 import trio
 
 from ha.world import (
+    CLIENTS,
     BitFlip,
     Disturbance,
     Evidence,
@@ -96,7 +97,8 @@ class SimDisturbances:
         else:
             effect |= self._change_clock(disturbance, self._clock(disturbance.node).lift)
         self._trace(f"lift {disturbance}")
-        if isinstance(disturbance, PacketLoss | Throttle) and not any(effect.values()):
+        needs_effect = isinstance(disturbance, PacketLoss | Throttle) or CLIENTS in affected_nodes(disturbance)
+        if needs_effect and not any(effect.values()):
             raise NotAttestedError("undone, but nothing was disturbed meanwhile, so there is no evidence")
         return {"lifted": describe(disturbance), **effect}
 

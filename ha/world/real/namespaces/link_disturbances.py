@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 import trio
 
 from ha.world import Disturbance, Evidence, Link, NotAttestedError
-from ha.world.disturbances import LinkDisturbance, describe
+from ha.world.disturbances import LinkDisturbance, describe, index_in_force
 from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import ZygoteClient
 
@@ -36,9 +36,7 @@ class LinkDisturbances:
         return {"in_force": describe(disturbance), "connections": await self._count(disturbance.links, reset=False)}
 
     async def lift(self, disturbance: LinkDisturbance) -> Evidence:
-        number = next((number for number, active in self._active.items() if active == disturbance), None)
-        if number is None:
-            raise LookupError(f"not in force: {disturbance}")
+        number = list(self._active)[index_in_force(disturbance, list(self._active.values()))]
         del self._active[number]
         await self._apply()
         return {"lifted": describe(disturbance), **attest(self._lifted.pop(number, protocol.Frames([], 0)))}
