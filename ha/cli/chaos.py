@@ -8,6 +8,7 @@ import sys
 from functools import partial
 
 import msgspec
+import msgspec.inspect
 import trio
 
 from ha.cli import errors
@@ -19,6 +20,7 @@ from ha.spec import Fault, Topology, rules
 from ha.spec.durations import EXAMPLES, parse_duration
 from ha.spec.faults import INSTANT, crash_hint, is_crash
 from ha.spec.problems import Problem, Problems, SpecError
+from ha.spec.types import describe_type
 from ha.world import Address
 
 _PERIODS = ("for", "latency", "jitter", "offset")
@@ -50,7 +52,12 @@ def parse_fault(arguments: argparse.Namespace, topology: Topology) -> Fault:
         fault = msgspec.convert(fields, Fault)
     except msgspec.ValidationError as error:
         message, _, path = str(error).partition(" - at `$.")
-        raise SpecError([_problem(path.rstrip("`") or "fault", message)]) from error
+        field = path.rstrip("`") or "fault"
+        if field in (*_PERIODS, *_FIGURES):
+            declared = next(one.type for one in msgspec.structs.fields(Fault) if one.encode_name == field)
+            allowed = describe_type(msgspec.inspect.type_info(declared))
+            raise SpecError([_problem(field, f"found {given[field]!r}", allowed)]) from error
+        raise SpecError([_problem(field, message)]) from error
     problems = Problems("chaos")
     rules.manual_fault(topology, fault, problems.report)
     problems.raise_any()

@@ -212,7 +212,7 @@ def add_fault_arguments(parser: argparse.ArgumentParser, *, until: str) -> None:
     parser.add_argument("target", metavar="TARGET", help="the nodes that it hits")
     parser.add_argument("--component", choices=get_args(Component), help="hit only this process of each node")
     parser.add_argument("--take", choices=("one", "minority", "majority", "all"), help="how many of the matching nodes")
-    parser.add_argument("--direction", choices=get_args(Direction), help="partition: which traffic is cut")
+    parser.add_argument("--direction", choices=get_args(Direction), help="partition, packet-loss: which traffic is hit")
     parser.add_argument("--from", dest="source", metavar="TARGET", help="link faults: the nodes at the other end")
     parser.add_argument("--for", metavar="TIME", help=f"how long the fault lasts (default: until {until})")
     for name, meaning in _FAULT_FIELDS.items():

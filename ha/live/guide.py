@@ -189,7 +189,7 @@ _STEPS = (
     ),
     Step(
         "Freeze the leader",
-        "A frozen machine is worse than a dead one: its connections stay open. The others wait for {election} before "
+        "A frozen machine sends no error: its connections stay open. The others wait for {election} before "
         "they elect a new leader, and clients wait for responses that do not come.",
         "“What happened” shows how long writes waited. Compare it with the killed leader.",
         "Freeze the etcd leader",
@@ -232,7 +232,7 @@ def _facts(topology: Topology) -> dict[str, str]:
         "next": " Then take this tour with external etcd: “ha up external-3”." if is_stacked else "",
         "faster": " With “ha up --timings fast” it takes a tenth." if topology.timings_name == "upstream" else "",
         "notice": "They wait for the election timeout first."
-        if engine_of(topology, "etcd").is_real
+        if engine_of(topology, "etcd").is_real or topology.network == "namespaces"
         else "They notice the closed connections, so it takes a fraction of a second.",
         "members": str(members),
         "majority": str(members // 2 + 1),

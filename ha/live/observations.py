@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from math import inf
 from typing import TypeVar
 
+import msgspec
 from msgspec.structs import replace
 
 from ha.check.summary import group_of
@@ -64,6 +65,7 @@ class Observations:
         self.faults_in_force: list[FaultRecord] = []
         """Each without the processes that have been restarted."""
         self._is_sparse = is_sparse
+        self._last_answers: dict[str, MemberSample] = {}
         self._latest: dict[tuple[str, str], Event] = {}
         self._before: dict[tuple[str, str], Event] = {}
         """The state at the begin of the history."""
@@ -97,6 +99,10 @@ class Observations:
         elif (subject := _subject(event)) is not None:
             before = self._latest.get(subject)
             self._latest[subject] = event
+            if isinstance(event, MemberSample) and event.reachable:
+                last, self._last_answers[event.node] = self._last_answers.get(event.node), event
+                if isinstance(before, MemberSample) and last is not None:  # a sample without a response has no term
+                    before = msgspec.structs.replace(last, reachable=before.reachable)
             if isinstance(event, MemberSample) and event.leader:
                 self.wiped.discard(event.node)
             if event.at_s <= self._settled_s:

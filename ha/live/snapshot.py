@@ -117,11 +117,14 @@ def _served(seen: Observations, hit: str) -> Health:
 
 def _victims(seen: Observations) -> str:
     """The faults in force: ``worker-1 is down and etcd on etcd-2 is frozen``. Empty if there are none."""
-    states = {
-        f"{victim_name(victim)} is {victim_state(fault.fault)}"
-        for fault in seen.faults_in_force
-        for victim in fault.processes or fault.nodes
-    }
+    by_state: dict[str, set[str]] = {}
+    for fault in seen.faults_in_force:
+        by_state.setdefault(victim_state(fault.fault), set()).update(map(victim_name, fault.processes or fault.nodes))
+    states = [
+        f"{enumeration(sorted(names), 'and')} {'are' if len(names) > 1 else 'is'} {state}"
+        for state, names in by_state.items()
+        if names
+    ]
     return enumeration(sorted(states), "and")
 
 

@@ -148,9 +148,8 @@ def victim_name(victim: str) -> str:
 
 def _member(event: MemberSample, before: Event | None) -> Entry | None:
     assert isinstance(before, MemberSample | None)
-    if event.reachable and event.leader == event.member:
-        if before is not None and (before.leader, before.term) == (event.leader, event.term):
-            return None
+    is_new = before is None or (before.leader, before.term) != (event.leader, event.term)
+    if event.reachable and event.leader == event.member and is_new:
         return _entry(event, f"etcd elected {event.node} as its leader (term {event.term})", good=True)
     if before is not None and before.reachable != event.reachable:
         text = "responds again" if event.reachable else "does not respond"

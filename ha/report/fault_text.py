@@ -10,6 +10,7 @@ from ha.history import MemberSample
 from ha.history.result import FaultRecord, Run, Window
 from ha.report import text
 from ha.spec.faults import INSTANT
+from ha.spec.vocabulary import CLIENTS
 
 _VICTIM_STATES: Mapping[str, str] = {
     "kill": "down",
@@ -126,7 +127,8 @@ def _clause(run: Run, faults: Sequence[FaultRecord]) -> str:
         return f"{subject} crashed" + (f" and {verb} {restarted}" if restarted else "")
     if first.fault == "wipe-disk":
         return f"{subject} lost {'their' if len(hit) > 1 else 'its'} data"
-    return f"{subject} {verb} {victim_state(first.fault)}"
+    towards = " towards the clients" if f", from {CLIENTS}" in first.target else ""
+    return f"{subject} {verb} {victim_state(first.fault)}{towards}"
 
 
 def _subject(run: Run, hit: Collection[str], fault: FaultRecord) -> str:

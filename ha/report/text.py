@@ -23,6 +23,7 @@ from ha.history.result import (
     WatchCounts,
 )
 from ha.spec.engines import REAL_ENGINES
+from ha.spec.vocabulary import CLIENTS
 
 VERDICTS: dict[Verdict, tuple[str, str]] = {
     "pass": ("✓", "Passed"),
@@ -314,7 +315,7 @@ def fault_title(fault: FaultRecord) -> str:
 def _title(verb: str, fault: FaultRecord | FaultEvent) -> str:
     names = ", ".join(fault.processes or fault.nodes)
     far = sorted({node for link in fault.links for node in link}.difference(fault.nodes))
-    if far and ", from " in fault.target:
+    if far and far != [CLIENTS] and ", from " in fault.target:
         names += f", from {', '.join(far)}"
     return f"{verb} {fault.target} → {names}" if names and names != fault.target else f"{verb} {fault.target}"
 
@@ -371,6 +372,8 @@ def _victim_summary(seen: object, ended: object) -> str:
             parts.append(_disturbance(value))
         elif _is_collection(value):
             parts.append(f"{next(iter(value))} {key}" if len(value) == 1 else f"{len(value)} {key}")
+        elif key == "connections_reset":
+            parts.append(_counter(key, value))
         elif isinstance(value, str):
             parts.append(value if key == "signal" else f"{key} {value}")
     counters = ended if isinstance(ended, dict) else {}

@@ -60,3 +60,13 @@ def test_fault_without_an_outage_reports_the_first_write_after_it() -> None:
     seen.measure(now_s + 0.06)
     assert [entry.at_s for entry in seen.entries if "pause" in entry.text] == [now_s + 0.04]
     assert not any("pause" in entry.text for entry in observed(END_S).entries), "that fault caused an outage"
+
+
+def test_a_leader_that_responds_again_in_its_term_was_not_elected() -> None:
+    seen = observed(END_S)
+    seen.restart(END_S)
+    leader = MemberSample(at_s=END_S + 0.1, member="a", node="a", reachable=True, term=9, leader="a")
+    for event in (leader, MemberSample(at_s=END_S + 5, member="a", node="a", reachable=False)):
+        seen.event(event)
+    seen.event(replace(leader, at_s=END_S + 6))
+    assert "responds again" in seen.entries[-1].text
