@@ -49,7 +49,9 @@ def simulate(topologies: Sequence[Topology], pool: Pool) -> list[MachinePairs]:
 
 def _simulated(topology: Topology) -> Topology:
     """The same machines with programs and timings for a quick simulation."""
-    return override_topology(topology, engine="pysyncobj", load_balancer="embedded", timings="fast")
+    return override_topology(
+        topology, engine="pysyncobj", load_balancer="embedded", control_plane="embedded", timings="fast"
+    )
 
 
 def _lose(task: tuple[Topology, tuple[str, str]]) -> PairOutcome:

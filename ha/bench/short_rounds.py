@@ -79,7 +79,7 @@ def simulate(scenarios: Sequence[Scenario], rounds: range) -> list[FailureRun]:
 async def _loaded_cluster(world: World, scenarios: Sequence[Scenario]) -> AsyncIterator[_LoadedCluster]:
     """Boot a cluster that supports the faults of all scenarios, and run the clients that write."""
     topology, experiments = scenarios[0].topology, [one.experiment for one in scenarios]
-    cluster = Cluster.deploy(world, msgspec.structs.replace(topology, security="none"), "short-round", experiments)
+    cluster = Cluster.deploy(world, topology, "short-round", experiments)
     async with (
         bring_up(cluster, "round") as host,
         world.client("load", cluster.credentials, is_load=True) as load_host,

@@ -20,10 +20,13 @@ from ha.spec import Benchmark
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.load import load_benchmark
+from ha.world.real.namespaces.probe import require_namespaces
 
 
 def bench(arguments: argparse.Namespace) -> int:
     spec = load_benchmark(arguments.file)
+    if spec.measure == "network" or any(one.network == "namespaces" for one in spec.topologies.values()):
+        require_namespaces()
     directory = create_run_directory(arguments.out, spec.name)
     file = resolve(arguments.file)
     references = {**spec.references(), **spec.experiment_references()}.values()

@@ -36,8 +36,7 @@ from ha.spec import Topology
 from ha.spec.load import load_topology
 from ha.world.real import daemon
 from ha.world.real.external_programs import locate_programs
-from ha.world.real.namespaces.probe import probe
-from ha.world.real.namespaces.refusals import NamespacesRefusedError
+from ha.world.real.namespaces.probe import require_namespaces
 
 _UP_LIMIT_S = 210.0
 """Longer than the keeper waits for any cluster."""
@@ -57,8 +56,8 @@ def up(arguments: argparse.Namespace) -> int:
     cluster = local_cluster(name)
     if cluster.keeper() is not None:
         raise CommandError(cluster.explain(), errors.BAD_INPUT)
-    if topology.network == "namespaces" and (refusal := probe()) is not None:
-        raise NamespacesRefusedError(*refusal)
+    if topology.network == "namespaces":
+        require_namespaces()
     begun_s = monotonic()
     state = _start(cluster, topology)
     if arguments.json:

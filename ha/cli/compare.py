@@ -17,6 +17,7 @@ from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
+from ha.cli.topology_options import topology_options, topology_words
 from ha.report import comparison
 from ha.report.progress import BenchmarkProgress
 from ha.spec.catalogue import resolve
@@ -24,6 +25,7 @@ from ha.spec.comparison import Comparison
 from ha.spec.load import load_benchmark, load_topology
 from ha.spec.problems import Problems
 from ha.world.real.external_programs import locate_programs
+from ha.world.real.namespaces.probe import require_namespaces
 
 _BENCHMARK = "stacked-or-external"
 _QUICK_FAILURES = 4
@@ -31,6 +33,8 @@ _QUICK_FAILURES = 4
 
 def compare(arguments: argparse.Namespace) -> int:
     spec = _with_options(load_benchmark(_BENCHMARK), arguments)
+    if spec.world == "real" and any(one.network == "namespaces" for one in spec.topologies.values()):
+        require_namespaces()
     target = create_run_directory(arguments.out, f"compare-{'-'.join(shape.name for shape in spec.shapes)}"[:63])
     copy_inputs(target, [resolve(_BENCHMARK), *(resolve(name) for name in arguments.topologies)])
     return run_comparison(spec, arguments, target, command(["compare", *_repeating_arguments(arguments)]))
@@ -40,16 +44,7 @@ def _with_options(spec: object, arguments: argparse.Namespace) -> Comparison:
     """The benchmark with the options of the command line. Raises SpecError."""
     assert isinstance(spec, Comparison), f"{_BENCHMARK} is a comparison"
     world = arguments.world or spec.world
-    shapes = {
-        name: load_topology(
-            name,
-            engine=arguments.engine,
-            load_balancer=arguments.load_balancer,
-            timings=arguments.timings,
-            world=world,
-        )
-        for name in arguments.topologies
-    }
+    shapes = {name: load_topology(name, world=world, **topology_options(arguments)) for name in arguments.topologies}
     changed = msgspec.structs.replace(
         spec,
         topology_names=arguments.topologies,
@@ -105,12 +100,6 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
 
 
 def _repeating_arguments(arguments: argparse.Namespace) -> list[str]:
-    options = {
-        "--rounds": arguments.rounds,
-        "--world": arguments.world,
-        "--engine": arguments.engine,
-        "--load-balancer": arguments.load_balancer,
-        "--timings": arguments.timings,
-    }
+    options = {"--rounds": arguments.rounds, "--world": arguments.world}
     given = [word for option, value in options.items() if value is not None for word in (option, str(value))]
-    return [*arguments.topologies, *(["--quick"] if arguments.quick else []), *given]
+    return [*arguments.topologies, *(["--quick"] if arguments.quick else []), *given, *topology_words(arguments)]

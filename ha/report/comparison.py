@@ -20,8 +20,7 @@ from ha.report.terminal import plain_table
 RESULT, TABLE, REPORT = "comparison.json", "comparison.csv", "report.html"
 EMBEDDED = "These figures come from the embedded API server."
 REAL_API_SERVER = (
-    "A real kube-apiserver 1.34 failed a third of the writes for 40 s with one frozen external etcd member. "
-    "This repository cannot yet repeat that measurement."
+    "A real one keeps using a frozen member of an external etcd, and fails many more writes. Compare with --real."
 )
 _SIMILAR = 1.1
 """Yearly times whose ratio is below this are similar."""
@@ -169,6 +168,8 @@ def _is_unchecked(run: FailureRun) -> bool:
 
 def model_note(result: ComparisonResult) -> str:
     """Where the figures come from, and how a real API server differs if a topology has external etcd."""
+    if "kubernetes" in result.versions:
+        return f"These figures come from the real Kubernetes {result.versions['kubernetes']}."
     has_external = any(one.etcd == "external" for one in result.topologies)
     return f"{EMBEDDED} {REAL_API_SERVER}" if has_external else EMBEDDED
 

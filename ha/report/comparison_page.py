@@ -314,14 +314,22 @@ def _statement(result: ComparisonResult, one: Statement, found: Finding | None) 
 
 # ---- limits and commands
 
+_EMBEDDED_LIMITS = (
+    "The clusters run without TLS.",
+    "API server, scheduler, controllers and kubelet are reimplementations in Python.",
+    "The embedded API server avoids a frozen or isolated external etcd member. A real one keeps using it.",
+)
+_REAL_LIMITS = (
+    "The kubelet and kube-proxy are reimplementations in Python.",
+    "The pairs of machines and the other topologies are simulated, with the embedded control plane.",
+)
+
 
 def _limits(result: ComparisonResult) -> Markup:
     limits = [
-        "All machines share one computer: its processor, kernel and disk. The network is loopback.",
+        "All machines share one computer: its processor, kernel and disk.",
         f"Timings: {result.timings}.{timings_note(result)}",
-        "The clusters run without TLS.",
-        "API server, scheduler, controllers and kubelet are reimplementations in Python.",
-        "The embedded API server avoids a frozen or isolated external etcd member. A real one keeps using it.",
+        *(_REAL_LIMITS if "kubernetes" in result.versions else _EMBEDDED_LIMITS),
     ]
     short = [run.round for run in result.runs if run.is_short]
     if short:
@@ -382,6 +390,7 @@ def _command(result: ComparisonResult, row: ComparedRow, topology: ComparedTopol
         "--chaos": row.experiments[topology.name],
         "--engine": result.engine,
         "--load-balancer": "haproxy" if "haproxy" in result.versions else None,
+        "--control-plane": "kubernetes" if "kubernetes" in result.versions else None,
         "--timings": result.timings if result.timings in PRESETS else None,
         "--world": "sim" if result.world == "sim" else None,
     }

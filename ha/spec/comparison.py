@@ -13,7 +13,7 @@ from ha.spec.benchmarks import TIMINGS, Benchmark, below
 from ha.spec.expect import Expect
 from ha.spec.faults import INSTANT
 from ha.spec.model import Experiment, Scenario, Topology, Workload
-from ha.spec.override import fit_timings, override_topology, scale_times
+from ha.spec.override import fit_timings, override_topology, scale_times, without_tls
 from ha.spec.problems import Problems, Report, report_duplicates
 from ha.spec.timings import Timings, nearest_preset, time_factor
 from ha.spec.vocabulary import Engine, TimingsPreset, WorldName
@@ -92,7 +92,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             "end as soon as writes and reads succeed, so they miss outages that begin later. Default: all."
         ),
     ] = None
-    world: Annotated[WorldName, Meta(description="real: processes on loopback. sim: virtual time.")] = "real"
+    world: Annotated[WorldName, Meta(description="real: OS processes. sim: virtual time.")] = "real"
     engine: Annotated[
         Engine | None, Meta(description="What implements the store. Default: the engine of each topology.")
     ] = None
@@ -110,7 +110,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     def shapes(self) -> list[Topology]:
         """The topologies in order, with the engine and the timings of the comparison."""
         return [
-            override_topology(self.topologies[name], engine=self.engine, timings=self.timings, insecure=True)
+            without_tls(override_topology(self.topologies[name], engine=self.engine, timings=self.timings))
             for name in self.topology_names
         ]
 

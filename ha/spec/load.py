@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ha.spec import parse, rules
+from ha.spec import implied, parse, rules
 from ha.spec.benchmarks import Benchmark
 from ha.spec.catalogue import resolve
 from ha.spec.convert import convert
@@ -26,7 +26,7 @@ from ha.spec.foreign import own_document
 from ha.spec.limits import check_benchmark, check_totals
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
-from ha.spec.override import fit_timings, override_topology
+from ha.spec.override import fit_timings, override_topology, without_tls
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
 from ha.spec.vocabulary import (
     TimingsName,
@@ -43,8 +43,6 @@ _KINDS: Mapping[str, type[Spec]] = {
     "Benchmark": Benchmark,
 }
 _HEADER = ("apiVersion", "kind")
-_OWN_TOPOLOGY = "(the topology of the scenario)"
-"""The `topologies` of an experiment that a Scenario contains without any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -305,22 +303,7 @@ class _FileLoader:
         if topology is None:
             return None
         rules.topology(topology, self._problems.report)
-        return self._derive(topology, self._root)
-
-    def _derive(self, topology: Topology, node: parse.Node) -> Topology:
-        """Set what depends on the file: absolute paths, and the name of the timings."""
-        etcd, balancer = topology.etcd, topology.load_balancer
-        if etcd.binary is not None:
-            etcd = msgspec.structs.replace(etcd, binary=str(self._path.parent.absolute() / etcd.binary))
-        if balancer.binary is not None:
-            balancer = msgspec.structs.replace(balancer, binary=str(self._path.parent.absolute() / balancer.binary))
-        control_plane = topology.control_plane
-        if control_plane.directory is not None:
-            directory = str(self._path.parent.absolute() / control_plane.directory)
-            control_plane = msgspec.structs.replace(control_plane, directory=directory)
-        return msgspec.structs.replace(
-            topology, etcd=etcd, load_balancer=balancer, control_plane=control_plane, timings_name=_timings_name(node)
-        )
+        return implied.complete_topology(topology, self._root, self._path)
 
     def _experiment(self) -> Experiment | None:
         experiment = convert(self._root, Experiment, self._problems, header=_HEADER)
@@ -341,14 +324,16 @@ class _FileLoader:
         return len(self._problems.found) == before
 
     def _scenario(self) -> Scenario | None:
-        root = _with_own_topology(self._root)
+        root = implied.with_own_topology(self._root)
         file = convert(root, ScenarioFile, self._problems, header=_HEADER)
         if file is None:
             return None
         assert isinstance(root, parse.Mapping)
         if isinstance(file.topology, Topology):
             rules.topology(file.topology, self._problems.within("topology"))
-            topology: Topology | None = self._derive(file.topology, root.entries["topology"].value)
+            topology: Topology | None = implied.complete_topology(
+                file.topology, root.entries["topology"].value, self._path
+            )
         else:
             topology = self._reference(file.topology, Topology, "topology")
         is_valid_topology = not self._problems.found
@@ -367,7 +352,7 @@ class _FileLoader:
             rules.simulated(topology, self._problems.report, "topology")
         if topology is None or experiment is None:
             return None
-        if experiment.topologies == [_OWN_TOPOLOGY]:
+        if experiment.topologies == [implied.OWN_TOPOLOGY]:
             experiment = msgspec.structs.replace(experiment, topologies=[topology.name])
         if is_valid_topology:
             self._check_combination(topology, experiment, file)
@@ -402,7 +387,11 @@ class _FileLoader:
         experiments = self._references_of(spec.experiment_references(), Experiment)
         if self._problems.found:
             return None
-        topologies = {name: override_topology(one, insecure=not spec.uses_tls) for name, one in topologies.items()}
+        topologies = {name: one if spec.uses_tls else without_tls(one) for name, one in topologies.items()}
+        for field, name in spec.references().items():
+            if spec.measure != "comparison" and topologies[name].control_plane.engine != "embedded":
+                message = f"{name!r} has a real control plane, which this measure does not support"
+                self._problems.report(field, message, allowed="control_plane: {engine: embedded}")
         spec = msgspec.structs.replace(spec, topologies=topologies, experiments=experiments)
         spec.check(self._problems.lines, self._problems.report)
         if not self._problems.found:
@@ -450,29 +439,3 @@ class _FileLoader:
             return None
         self._references[field] = document
         return document.spec
-
-
-def _timings_name(root: parse.Node) -> TimingsName:
-    """Return the preset of a topology, or ``explicit`` if the file sets any value itself."""
-    assert isinstance(root, parse.Mapping)
-    entry = root.entries.get("timings")
-    if entry is None:
-        return "upstream"
-    node = entry.value
-    if isinstance(node, parse.Mapping) and set(node.entries) - {"preset"}:
-        return "explicit"
-    preset = node.entries["preset"].value if isinstance(node, parse.Mapping) and node.entries else node
-    return "fast" if isinstance(preset, parse.Scalar) and preset.value == "fast" else "upstream"
-
-
-def _with_own_topology(root: parse.Node) -> parse.Node:
-    """Add the `topologies` that an experiment in a Scenario may leave out: it runs on the topology of the Scenario."""
-    assert isinstance(root, parse.Mapping)
-    entry = root.entries.get("experiment")
-    if entry is None or not isinstance(entry.value, parse.Mapping) or "topologies" in entry.value.entries:
-        return root
-    line = entry.line
-    named = parse.Sequence([parse.Scalar(_OWN_TOPOLOGY, _OWN_TOPOLOGY, line)], line)
-    entries = {**entry.value.entries, "topologies": parse.Entry(named, line)}
-    experiment = parse.Entry(parse.Mapping(entries, entry.value.line), line)
-    return parse.Mapping({**root.entries, "experiment": experiment}, root.line)

@@ -86,6 +86,11 @@ def override_topology(
     return topology
 
 
+def without_tls(topology: Topology) -> Topology:
+    """Return the topology without TLS, so that measurements do not include its cost. A real API server needs it."""
+    return override_topology(topology, insecure=topology.control_plane.engine == "embedded")
+
+
 def fit_timings(experiment: Experiment, topology: Topology) -> Experiment:
     """Scale an experiment that is tuned for a preset to the timings of a topology.
 

@@ -44,6 +44,12 @@ def probe() -> Refusal | None:
     return Refusal(*json.loads(ended.stdout)) if ended.stdout else None
 
 
+def require_namespaces() -> None:
+    """Raise NamespacesRefusedError if this machine refuses them. Commands call this before they create any file."""
+    if (refusal := probe()) is not None:
+        raise NamespacesRefusedError(*refusal)
+
+
 def _send_packet() -> None:
     enter_namespaces()
     fabric = Fabric("10.1.0.0/16")

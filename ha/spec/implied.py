@@ -1,0 +1,55 @@
+"""What a file implies without stating it: absolute paths, the name of its timings, the topology of an experiment."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from ha.spec import parse
+from ha.spec.model import Topology
+from ha.spec.vocabulary import TimingsName
+
+OWN_TOPOLOGY = "(the topology of the scenario)"
+"""The `topologies` of an experiment that a Scenario contains without any."""
+
+
+def complete_topology(topology: Topology, node: parse.Node, file: Path) -> Topology:
+    """Return the topology with absolute paths and the name of its timings. `node`: its text in the file."""
+
+    def absolute(path: str | None) -> str | None:
+        return None if path is None else str(file.parent.absolute() / path)
+
+    return replace(
+        topology,
+        etcd=replace(topology.etcd, binary=absolute(topology.etcd.binary)),
+        load_balancer=replace(topology.load_balancer, binary=absolute(topology.load_balancer.binary)),
+        control_plane=replace(topology.control_plane, directory=absolute(topology.control_plane.directory)),
+        timings_name=_timings_name(node),
+    )
+
+
+def _timings_name(root: parse.Node) -> TimingsName:
+    """Return the preset of a topology, or ``explicit`` if the file sets any value itself."""
+    assert isinstance(root, parse.Mapping)
+    entry = root.entries.get("timings")
+    if entry is None:
+        return "upstream"
+    node = entry.value
+    if isinstance(node, parse.Mapping) and set(node.entries) - {"preset"}:
+        return "explicit"
+    preset = node.entries["preset"].value if isinstance(node, parse.Mapping) and node.entries else node
+    return "fast" if isinstance(preset, parse.Scalar) and preset.value == "fast" else "upstream"
+
+
+def with_own_topology(root: parse.Node) -> parse.Node:
+    """Add the `topologies` that an experiment in a Scenario may leave out: it runs on the topology of the Scenario."""
+    assert isinstance(root, parse.Mapping)
+    entry = root.entries.get("experiment")
+    if entry is None or not isinstance(entry.value, parse.Mapping) or "topologies" in entry.value.entries:
+        return root
+    line = entry.line
+    named = parse.Sequence([parse.Scalar(OWN_TOPOLOGY, OWN_TOPOLOGY, line)], line)
+    entries = {**entry.value.entries, "topologies": parse.Entry(named, line)}
+    experiment = parse.Entry(parse.Mapping(entries, entry.value.line), line)
+    return parse.Mapping({**root.entries, "experiment": experiment}, root.line)
