@@ -159,9 +159,11 @@ class Cluster(Supervisor):
         if clients.endpoint is None:
             return await self._store_problems(host)
         try:
-            if not self._is_set_up:
-                await self.plan.control_plane.set_up(clients.endpoint, self.plan)
-                self._is_set_up = True
+            if not self._is_set_up and (
+                unset := await self.plan.control_plane.set_up(host, clients.endpoint, self.plan)
+            ):
+                return unset
+            self._is_set_up = True
             problems = self._node_problems((await clients.endpoint.list(NODE)).items) or await self._proxy_problems()
             if not problems:
                 await _write(clients.endpoint)

@@ -19,6 +19,11 @@ NO_PROVISIONER = "kubernetes.io/no-provisioner"
 """The provisioner of classes whose volumes are created by hand."""
 
 DEFAULT_CLASS = "storageclass.kubernetes.io/is-default-class"
+STANDARD_CLASS: Object = {
+    "metadata": {"name": "standard", "annotations": {DEFAULT_CLASS: "true"}},
+    "provisioner": PROVISIONER,
+    "volumeBindingMode": "WaitForFirstConsumer",
+}
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 """The annotation of a claim with the node on which its volume must be."""
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"

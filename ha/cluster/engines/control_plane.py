@@ -10,6 +10,7 @@ from ha.cluster.ports import API_SERVER
 from ha.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
 from ha.kube.client import KubeClient
 from ha.system.engine import Engine, Launch
+from ha.world import Host
 
 if TYPE_CHECKING:
     from ha.cluster.plan import Plan
@@ -35,8 +36,9 @@ class ControlPlane(Engine["Plan"]):
         }
         return [Launch(name, name, config) for name, config in configs.items()]
 
-    async def set_up(self, client: KubeClient, plan: Plan) -> None:
-        """Create what a cluster needs once its API serves. Raises ApiError and HttpError; call it again then."""
+    async def set_up(self, host: Host, client: KubeClient, plan: Plan) -> list[str]:  # noqa: ARG002
+        """Create what a new cluster needs. Returns what is not ready yet. Raises ApiError and HttpError."""
+        return []
 
 
 def _api_server(plan: Plan, node: str) -> apiserver.Config:

@@ -7,6 +7,7 @@ node only. The timings are those of the topology. The cloud-controller-manager s
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import aclosing
 from math import ceil
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,11 +17,13 @@ import msgspec
 from ha.cluster import add_ons
 from ha.cluster.certificates import FRONT_PROXY_CLIENT
 from ha.cluster.engines.control_plane import ControlPlane, cloud_controller_manager_config
+from ha.cluster.ports import METRICS
 from ha.controlplane import upstream
+from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.spec.vocabulary import RealComponent
 from ha.system.engine import Launch
-from ha.world import Credentials, url
+from ha.world import Address, Credentials, Host, url
 
 if TYPE_CHECKING:
     from ha.cluster.plan import Plan
@@ -34,15 +37,30 @@ class Kubernetes(ControlPlane):
     restricts_node_labels = True
 
     def launch(self, plan: Plan, node: str) -> list[Launch]:
+        cloud = msgspec.structs.replace(cloud_controller_manager_config(plan, node), provisions_volumes=True)
         return [
             _launch(plan, node, "kube-apiserver", _api_server(plan, node)),
             _launch(plan, node, "kube-controller-manager", _controller_manager(plan, node)),
             _launch(plan, node, "kube-scheduler", _candidate(plan)),
-            Launch("cloud-controller-manager", "cloud-controller-manager", cloud_controller_manager_config(plan, node)),
+            Launch("cloud-controller-manager", "cloud-controller-manager", cloud),
         ]
 
-    async def set_up(self, client: KubeClient, plan: Plan) -> None:
+    async def set_up(self, host: Host, client: KubeClient, plan: Plan) -> list[str]:
         await add_ons.install(client, plan)
+        return [
+            f"{name} on {node} does not serve"  # a failover needs the standby instances
+            for node, address in plan.api_servers.items()
+            for name in ("kube-controller-manager", "kube-scheduler")
+            if not await _is_healthy(host, address._replace(port=METRICS[name]))
+        ]
+
+
+async def _is_healthy(host: Host, address: Address) -> bool:
+    async with aclosing(Client(host.net, address)) as client:
+        try:
+            return (await client.request("GET", "/healthz", timeout_s=1.0)).status == 200
+        except HttpError:
+            return False
 
 
 def _launch(plan: Plan, node: str, name: RealComponent, flags: Mapping[str, object]) -> Launch:
@@ -61,16 +79,20 @@ def _launch(plan: Plan, node: str, name: RealComponent, flags: Mapping[str, obje
         **flags,
     }
     own = [f"--{flag}={value}" for flag, value in flags.items() if flag not in replaced]
-    files = {_KUBECONFIG: _kubeconfig(plan, node, tls)} if "kubeconfig" in flags else {}
+    if name == "kube-apiserver":
+        etcd = _credentials(plan, node, "kube-apiserver-etcd-client")
+        needs, files = upstream.Dependency(str(_members(plan, node)[0]), "/health", etcd), {}
+    else:
+        needs = upstream.Dependency(str(plan.api_servers[node]), "/readyz", tls)
+        files = {_KUBECONFIG: _kubeconfig(plan, node, tls)}
     argv = [str(Path(chosen.directory, name)), *own, *extra]
-    return Launch(name, "kubernetes-binary", upstream.Config(argv=argv, files=files))
+    return Launch(name, "kubernetes-binary", upstream.Config(argv=argv, needs=needs, files=files))
 
 
 def _api_server(plan: Plan, node: str) -> dict[str, object]:
     tls, etcd = _credentials(plan, node, "kube-apiserver"), _credentials(plan, node, "kube-apiserver-etcd-client")
     front_proxy, signer = _credentials(plan, node, FRONT_PROXY_CLIENT), plan.certificates.service_accounts
     assert signer is not None
-    members = [plan.members[node]] if node in plan.members else plan.members.values()
     toleration_s = ceil(plan.topology.timings.pod_eviction_toleration)
     return {
         "advertise-address": plan.addresses[node],
@@ -83,7 +105,7 @@ def _api_server(plan: Plan, node: str) -> dict[str, object]:
         "etcd-cafile": etcd.authority,
         "etcd-certfile": etcd.certificate,
         "etcd-keyfile": etcd.key,
-        "etcd-servers": ",".join(url(member, etcd) for member in members),
+        "etcd-servers": ",".join(url(member, etcd) for member in _members(plan, node)),
         "kubelet-client-certificate": tls.certificate,
         "kubelet-client-key": tls.key,
         "kubelet-preferred-address-types": "InternalIP,ExternalIP,Hostname",
@@ -100,13 +122,17 @@ def _api_server(plan: Plan, node: str) -> dict[str, object]:
     }
 
 
+def _members(plan: Plan, node: str) -> list[Address]:
+    """A stacked API server uses only the member on its node."""
+    return [plan.members[node]] if node in plan.members else list(plan.members.values())
+
+
 def _candidate(plan: Plan) -> dict[str, object]:
     """The flags of the components with leader election."""
     timings = plan.topology.timings
     return {
         "kubeconfig": _KUBECONFIG,
         "authentication-kubeconfig": _KUBECONFIG,
-        "authentication-skip-lookup": "true",  # else it exits if it starts before its API server, and backs off
         "authorization-kubeconfig": _KUBECONFIG,
         "leader-elect": "true",
         "leader-elect-lease-duration": f"{ceil(timings.lease_duration)}s",  # a Lease stores whole seconds, rounded down

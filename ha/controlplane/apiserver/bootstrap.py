@@ -33,7 +33,7 @@ from ha.kube.kinds import (
     Kind,
     Object,
 )
-from ha.kube.volumes import DEFAULT_CLASS, PROVISIONER
+from ha.kube.volumes import STANDARD_CLASS
 from ha.world import Address, Host
 
 _SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease", "default")
@@ -121,18 +121,13 @@ class SystemObjects:
         }
         namespaces = [(NAMESPACE, None, {"metadata": {"name": name}}) for name in _SYSTEM_NAMESPACES]
         classes = [(PRIORITY_CLASS, None, priority_class) for priority_class in SYSTEM_CLASSES.values()]
-        storage_class = {
-            "metadata": {"name": "standard", "annotations": {DEFAULT_CLASS: "true"}},
-            "provisioner": PROVISIONER,
-            "volumeBindingMode": "WaitForFirstConsumer",
-        }
         daemon_sets = [(DAEMON_SET, "kube-system", daemon_set) for daemon_set in self._daemon_sets]
         return [
             *namespaces,
             *daemon_sets,
             *classes,
             (SERVICE, "default", service),
-            (STORAGE_CLASS, None, storage_class),
+            (STORAGE_CLASS, None, STANDARD_CLASS),
             *((CLUSTER_ROLE, None, role) for role in standard_roles.ROLES),
             *((CLUSTER_ROLE_BINDING, None, binding) for binding in standard_roles.BINDINGS),
             *self._endpoints(),

@@ -13,6 +13,7 @@ import trio
 from ha.controlplane.candidate import CandidateConfig, run_candidate
 from ha.controlplane.cloud_controller_manager.cloud import Cloud, Machine
 from ha.controlplane.cloud_controller_manager.node import NodeController, NodeLifecycleController
+from ha.controlplane.cloud_controller_manager.provisioner import Provisioner
 from ha.controlplane.cloud_controller_manager.service import ServiceController
 from ha.controlplane.manager import Context, Controller, Manager
 from ha.kube.client import KubeClient
@@ -27,6 +28,8 @@ LEASE_NAME = "cloud-controller-manager"
 class Config(CandidateConfig, frozen=True, forbid_unknown_fields=True, kw_only=True):
     port: int = 10258
     cloud: Cloud
+    provisions_volumes: bool = False
+    """True beside a real controller-manager, which creates no volumes."""
 
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -39,6 +42,8 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
             "cloud-node-lifecycle": NodeLifecycleController(context, config.cloud),
             "service-lb": ServiceController(context, config.cloud),
         }
+        if config.provisions_volumes:
+            controllers["provisioner"] = Provisioner(context)
         return Manager(context, controllers)
 
     await run_candidate(host, config, LEASE_NAME, LEASE_NAME, make, task_status=task_status)

@@ -20,6 +20,8 @@ from ha.node.container.channels import Channels, Output, is_supported, open_chan
 from ha.node.container.output import DRAIN_S, describe_start_error, receive
 from ha.world import Command, Container, Stream
 
+_STREAM_NAMES = {"input": "stdin", "output": "stdout", "error": "stderr"}
+"""A real API server uses these names towards a kubelet."""
 _TRUE = ("1", "true", "True")
 _DETACH_TIMEOUT_S = 10.0
 _EARLY_OUTPUT_BYTES_MAX = 1024 * 1024
@@ -95,7 +97,7 @@ class SessionServer:
         if not is_supported(request):
             return Response(400, b"a client of this version must use WebSocket or SPDY/3.1 with v4.channel.k8s.io\n")
         query = parse_qsl(request.target.partition("?")[2])
-        wanted = {name for name, value in query if value in _TRUE}
+        wanted = {_STREAM_NAMES.get(name, name) for name, value in query if value in _TRUE}
         if request.path.startswith("/attach/"):
             return Tunnel(partial(self._run, request, wanted, None))
         return Tunnel(partial(self._run, request, wanted, [value for name, value in query if name == "command"]))

@@ -49,7 +49,7 @@ def wait_for_output(*arguments: str, home: Path, containing: str = "") -> str:
         assert time.monotonic() < deadline_s, done.stdout + done.stderr
 
 
-def passing_run(file: str | Path, directory: Path, *, seed: int) -> dict:
+def passing_run(file: str | Path, directory: Path, *options: str, seed: int, timeout_s: float = 100) -> dict:
     """Return the result of a run that must pass. No other test runs at the same time.
 
     Skip the test if other programs keep the machine too busy for a verdict. CI tries the run in any case.
@@ -57,7 +57,7 @@ def passing_run(file: str | Path, directory: Path, *, seed: int) -> dict:
     with machine.exclusive():
         if not IN_CI and (load := check_load(trio.run(measure_load))).grade != "ok":
             pytest.skip(f"the machine is too busy for a real run: {load.found}")
-        done = ha("run", file, "--json", "--seed", str(seed), "--out", directory)
+        done = ha("run", file, "--json", "--seed", str(seed), "--out", directory, *options, timeout_s=timeout_s)
     if done.returncode == 3 and "too busy" in done.stdout + done.stderr:
         pytest.skip(f"the machine was too busy for a verdict; the run is in {directory}")
     assert done.returncode == 0, done.stdout + done.stderr

@@ -18,6 +18,8 @@ from tests.fakes.crontabs import crontab, definition
 from tests.programs import require
 
 RECENT = Path(__file__).parents[3] / ".clients"
+UP_OPTIONS = os.environ.get("HA_UP_OPTIONS", "").split()
+"""With ``--real``, these tests run against the real control plane."""
 
 
 @pytest.fixture(scope="package")
@@ -29,7 +31,7 @@ def kubeconfig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 @contextmanager
 def running_cluster(topology: str, home: Path) -> Iterator[Path]:
     """The kubeconfig of a running cluster, which is stopped at the end."""
-    done = ha("up", topology, home=home)
+    done = ha("up", topology, *UP_OPTIONS, home=home, timeout_s=220)
     try:
         assert done.returncode == 0, done.stderr
         yield home / f".local/state/ha/{topology}/kubeconfig"

@@ -38,7 +38,7 @@ def test_nodes(kubectl: Client) -> None:
     assert row[4].startswith("v1.")
     header, row = _table(kubectl("get", "nodes", "-o", "wide"))
     assert header[5:] == ["INTERNAL-IP", "EXTERNAL-IP", "OS-IMAGE", "KERNEL-VERSION", "CONTAINER-RUNTIME"]
-    assert row[5].startswith("127.")
+    assert row[5].startswith(("127.", "10."))
 
 
 def test_a_node_describes_its_machine(kubectl: Client) -> None:
