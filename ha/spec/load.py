@@ -29,7 +29,6 @@ from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
 from ha.spec.override import fit_timings, override_topology, without_tls
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
 from ha.spec.vocabulary import (
-    TimingsName,
     WorldName,
 )
 

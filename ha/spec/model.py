@@ -70,8 +70,8 @@ class Etcd(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     binary: Annotated[
         Annotated[str, Meta(min_length=1)] | None,
         Meta(
-            description="engine etcd: path of the executable, relative to this file. Default: the one of the "
-            "extra `etcd`, else `etcd` on the PATH."
+            description="engine etcd: path of the executable, relative to this file. Default: that of "
+            "`ha install`, else `etcd` on the PATH, else that of the extra `etcd`."
         ),
     ] = None
     reads: Annotated[
