@@ -50,8 +50,8 @@ from ha.http import Client, HttpError, Request, Response, Send, StreamingRespons
 from ha.metrics import Metrics
 from ha.world import Host
 
-ETCD_VERSION = "3.5.0"
-"""The etcd version whose API this gateway implements."""
+ETCD_VERSION = "3.5.16"
+"""The etcd version whose API this gateway implements. Before 3.5.13, an API server turns off its streaming lists."""
 _FORWARDED = "ha-forwarded"
 _READS = ("GET", "HEAD")
 _TEXT = "text/plain; charset=utf-8"

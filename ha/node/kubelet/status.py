@@ -90,7 +90,7 @@ def pod_status(
             if added
             else {}
         ),
-        "qosClass": before.get("qosClass") or "BestEffort",
+        **({"qosClass": before["qosClass"]} if "qosClass" in before else {}),  # the API server sets it, once
     }
 
 
