@@ -36,6 +36,7 @@ nav:
       - Control access: how-to/access-control.md
       - Use etcdctl on a cluster: how-to/etcdctl.md
       - Monitor a cluster: how-to/metrics.md
+      - Run the real Kubernetes: how-to/real-kubernetes.md
       - Run the real etcd and HAProxy: how-to/real-programs.md
       - Give every node its own network: how-to/network.md
       - Repeat a run exactly: how-to/simulate.md
