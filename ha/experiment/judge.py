@@ -201,8 +201,10 @@ def _examine_load(
         for name, arrivals in observed.arrivals.items()
         if arrivals.rate_per_s is not None and not name.startswith(_UNPACED)
     }
-    missing = unsent(load, rates_per_s, start_s, first_fault_s)
-    sign = missing or overload(
+    distortion = unsent(load, rates_per_s, start_s, first_fault_s)
+    if observed.lost_frames:
+        distortion = f"the switch lost {observed.lost_frames} frames that no fault asked for"
+    sign = distortion or overload(
         load,
         run.events,
         run.nodes,
@@ -216,7 +218,7 @@ def _examine_load(
         return None, problems
     slower = "" if scenario.topology.timings_name == "upstream" else "--timings upstream, "
     reason = f"The machine was too busy: {sign}. Use {slower}fewer clients, or a quieter machine."
-    return reason, [reason, *problems] if missing else problems
+    return reason, [reason, *problems] if distortion else problems
 
 
 def _count_lost(

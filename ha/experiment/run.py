@@ -59,6 +59,8 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     """A consistent read of every key after recovery. Empty if the cluster did not recover."""
     arrivals: dict[str, ArrivalCounts] = {}
     memory_bytes: dict[str, int] = {}
+    lost_frames: int = 0
+    """See `World.lost_frames`."""
     timers: list[TimerSample] = []
     """Empty in virtual time."""
     monitored: list[Violation] | None = None
@@ -160,6 +162,7 @@ class _Run:
             final_reads=final_reads,
             arrivals={name: _count(arrivals, load_s) for name, arrivals in load.arrivals.items()},
             memory_bytes=memory,
+            lost_frames=await world.lost_frames(),
         )
 
     async def _disturb(self, host: Host, load: LoadGenerator) -> tuple[float, str | None]:

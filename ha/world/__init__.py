@@ -438,6 +438,10 @@ class World(Protocol):
         """Break all open connections that were dialled over these links. Both ends see a connection reset."""
         ...
 
+    async def lost_frames(self) -> int:
+        """The frames that a network of namespaces has lost although no fault asked for it. 0 on other networks."""
+        ...
+
     async def memory_bytes(self) -> dict[str, int]:
         """Proportional set size of each process: ``node/process``, and ``world/…`` for processes of the testbed."""
         ...

@@ -174,6 +174,9 @@ class RealWorld:
     async def reset(self, links: Sequence[Link]) -> Evidence:
         return await self._disturbances.reset(links)
 
+    async def lost_frames(self) -> int:
+        return 0
+
     async def memory_bytes(self) -> dict[str, int]:
         """Processes that have just ended are missing."""
         pids = {"world/supervisor": os.getpid(), "world/zygote": self._process.pid}
@@ -274,6 +277,9 @@ class NamespacesWorld(RealWorld):
 
     async def reset(self, links: Sequence[Link]) -> Evidence:
         return await self._links.reset(links)
+
+    async def lost_frames(self) -> int:
+        return (await self._zygote.request_network(protocol.CountOverflow(0))).overflow
 
     async def _send_setup(self) -> None:
         await super()._send_setup()

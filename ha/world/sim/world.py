@@ -201,6 +201,9 @@ class SimWorld:
             host.is_attached = False
             host.net.detach(reset=True)
 
+    async def lost_frames(self) -> int:
+        return 0
+
     async def memory_bytes(self) -> dict[str, int]:
         """Empty: the whole simulation is one process."""
         return {}

@@ -74,6 +74,7 @@ def judged(
     faults: Sequence[Fault] = (FAULT,),
     timers: Sequence[TimerSample] = (),
     world: str = "real",
+    lost_frames: int = 0,
 ) -> Result:
     """The result of a run; by default it passes. Must be called within trio, whose clock a recording reads."""
     topology = load_topology("one-control-plane")
@@ -100,6 +101,7 @@ def judged(
         not_recovered=not_recovered,
         final_reads=final_reads,
         arrivals={},
+        lost_frames=lost_frames,
         memory_bytes={"control-plane-1/etcd": 5, "worker-1/kubelet": 7},
         timers=list(timers),
     )
@@ -309,3 +311,8 @@ def test_an_undo_belongs_to_its_injection() -> None:
     events = [fault("inject", 3.0), fault("inject", 4.0, 1), fault("undo", 5.0, 1), fault("undo", 6.0)]
     records = fault_records(events)
     assert [(r.index, r.injected_s, r.undone_s) for r in records] == [(0, 3.0, 6.0), (1, 4.0, 5.0)]
+
+
+async def test_frames_that_the_switch_lost_make_a_run_inconclusive() -> None:
+    assert judged().verdict == "pass"
+    assert judged(lost_frames=1).verdict == "inconclusive"

@@ -114,6 +114,8 @@ class Enclosure:
             case protocol.CountConnections():
                 count = self.fabric.reset if request.reset else self.fabric.count_connections
                 return protocol.NetworkReply(request.id, connections=count(request.links))
+            case protocol.CountOverflow():
+                return protocol.NetworkReply(request.id, overflow=self.fabric.switch.overflow())
             case protocol.SetLinks():
                 active = {n: one for n, one in request.active.items() if isinstance(one, LinkDisturbance)}
                 lifted = self.fabric.switch.set_disturbances(active)

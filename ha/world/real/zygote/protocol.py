@@ -158,7 +158,13 @@ class SetLinks(msgspec.Struct, frozen=True, tag=True):
     active: dict[int, Disturbance]
 
 
-NetworkRequest: TypeAlias = OpenSockets | ListPorts | CountConnections | SetLinks
+class CountOverflow(msgspec.Struct, frozen=True, tag=True):
+    """Count the frames that the switch has lost since its start."""
+
+    id: int
+
+
+NetworkRequest: TypeAlias = OpenSockets | ListPorts | CountConnections | CountOverflow | SetLinks
 """Only from the supervisor, and only on a network of namespaces."""
 Request: TypeAlias = Start | List | SendSignal | SetHolds | SetDisturbances | DisturbancesSet | Close | NetworkRequest
 
@@ -206,6 +212,7 @@ class NetworkReply(msgspec.Struct, frozen=True, tag=True):
     ports: list[Port] = []
     connections: int = 0
     lifted: dict[int, Frames] = {}
+    overflow: int = 0
 
 
 class SignalSent(msgspec.Struct, frozen=True, tag=True):
