@@ -359,7 +359,7 @@ class World(Protocol):
         ...
 
     def outside(self, ip: str) -> str:
-        """The address at which programs of this machine reach an address of the world. Other text stays as it is."""
+        """Map an address of the world to the one that this machine's programs dial. Host names are unchanged."""
         ...
 
     def authority(self, name: str) -> Authority:

@@ -161,7 +161,7 @@ def _controller_manager(plan: Plan, node: str) -> dict[str, object]:
 
 
 def _kubeconfig(plan: Plan, node: str, tls: Credentials) -> str:
-    """As with kubeadm, a component uses the API server of its own node."""
+    """Return a kubeconfig for the local API server, as kubeadm writes it."""
     cluster = {"server": url(plan.api_servers[node], tls), "certificate-authority": tls.authority}
     config = {
         "clusters": [{"name": "ha", "cluster": cluster}],

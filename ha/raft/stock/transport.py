@@ -11,7 +11,7 @@ authentication. The consensus depends on the behaviour and timing of TCPTranspor
   request is lost.)
 * The dialling member tries again at a tick, ``connectionRetryTime`` after the last attempt. A new connection replaces
   the previous one, which is still read until it ends.
-* A dial has no deadline of its own. The kernel ends a dial to a silent node, and no other attempt starts before that.
+* A dial has no timeout. The next attempt to reach a silent node starts only after the kernel gives up.
 
 PySyncObj's poller calls `deliver` at the end of each tick to receive messages. They are msgpack here; PySyncObj
 pickles and compresses them.
