@@ -18,6 +18,7 @@ from ha.spec.engines import PROGRAMS
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.problems import nearest
 from ha.spec.vocabulary import (
+    Behaviour,
     Component,
     ControlPlaneEngine,
     Direction,
@@ -407,6 +408,11 @@ def _real_options(parser: argparse.ArgumentParser) -> None:
         "--network",
         choices=get_args(NetworkName),
         help="namespaces: each node gets its own network stack, without root (default: the topology's, or loopback)",
+    )
+    parser.add_argument(
+        "--behaviour",
+        choices=get_args(Behaviour),
+        help="hardened: react to failures sooner than Kubernetes and etcd do (default: the topology's, or upstream)",
     )
 
 

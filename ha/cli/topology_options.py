@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-_OPTIONS = ("real", "engine", "load_balancer", "control_plane", "network", "timings", "insecure")
+_OPTIONS = ("real", "engine", "load_balancer", "control_plane", "network", "timings", "behaviour", "insecure")
 
 
 def topology_options(arguments: argparse.Namespace) -> dict[str, Any]:

@@ -84,6 +84,7 @@ def judge(
         faults=list(run.faults),
         nodes=observed.nodes,
         world=world,
+        behaviour=topology.behaviour,
         network=topology.network if world == "real" else None,
         mutant=scenario.mutant,
         engine=topology.etcd.engine,

@@ -283,6 +283,8 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     machine: Machine
     network: str | None = None
     """``loopback`` or ``namespaces``. None in a simulation, and in results of releases that had only loopback."""
+    behaviour: str | None = None
+    """``upstream`` or ``hardened``. None in results of releases whose model was always hardened."""
     mutant: str | None = None
     """The bug that was planted."""
     trace_digest: str | None = None

@@ -409,6 +409,7 @@ def _environment(result: Result) -> Markup:
         ("ready in", text.seconds(result.ready_s)),
         ("world", result.world),
         *([("network", result.network)] if result.network else []),
+        *([("behaviour", result.behaviour)] if result.behaviour else []),
         ("etcd", result.engine),
         *([("load balancer", text.load_balancer(result))] if has_balancer else []),
         ("seed", str(result.seed)),

@@ -19,6 +19,7 @@ from ha.spec.expect import Expect
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
     ROLES,
+    Behaviour,
     Component,
     Direction,
     Engine,
@@ -120,6 +121,13 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "upstream."
         ),
     ] = Timings()
+    behaviour: Annotated[
+        Behaviour,
+        Meta(
+            description="How the cluster reacts to failures. upstream: as Kubernetes, etcd and kubeadm's load balancer "
+            "do. hardened: sooner, to show what that would gain. Of the real programs, it changes only HAProxy."
+        ),
+    ] = "upstream"
     security: Annotated[
         Literal["tls", "none"],
         Meta(description="none: no TLS, and clients need no credentials. `--insecure` selects it."),
@@ -156,6 +164,10 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     @property
     def insecure(self) -> bool:
         return self.security == "none"
+
+    @property
+    def is_hardened(self) -> bool:
+        return self.behaviour == "hardened"
 
     @property
     def store_alone(self) -> bool:

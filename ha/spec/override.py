@@ -8,7 +8,15 @@ from ha.spec.control_plane import ControlPlane
 from ha.spec.expect import Bound, OperationBounds
 from ha.spec.model import Experiment, Fault, Scenario, Topology
 from ha.spec.timings import PRESETS, nearest_preset, time_factor
-from ha.spec.vocabulary import ControlPlaneEngine, Engine, LoadBalancerEngine, NetworkName, TimingsPreset, WorldName
+from ha.spec.vocabulary import (
+    Behaviour,
+    ControlPlaneEngine,
+    Engine,
+    LoadBalancerEngine,
+    NetworkName,
+    TimingsPreset,
+    WorldName,
+)
 
 
 def override(
@@ -23,6 +31,7 @@ def override(
     network: NetworkName | None = None,
     control_plane: ControlPlaneEngine | None = None,
     real: bool = False,
+    behaviour: Behaviour | None = None,
 ) -> Scenario:
     """Return the scenario with the given values. Other timings also scale the times of its experiment."""
     experiment = spec.experiment
@@ -40,6 +49,7 @@ def override(
             network=network,
             control_plane=control_plane,
             real=real,
+            behaviour=behaviour,
         ),
         experiment=experiment,
         world=world or spec.world,
@@ -57,6 +67,7 @@ def override_topology(
     network: NetworkName | None = None,
     control_plane: ControlPlaneEngine | None = None,
     real: bool = False,
+    behaviour: Behaviour | None = None,
 ) -> Topology:
     """Return the topology with the given values. `timings` also replaces the values that the file sets one by one.
 
@@ -81,6 +92,8 @@ def override_topology(
         topology = msgspec.structs.replace(topology, timings=PRESETS[timings], timings_name=timings)
     if network is not None:
         topology = msgspec.structs.replace(topology, network=network)
+    if behaviour is not None:
+        topology = msgspec.structs.replace(topology, behaviour=behaviour)
     if insecure:
         topology = msgspec.structs.replace(topology, security="none")
     return topology

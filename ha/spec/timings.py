@@ -1,6 +1,6 @@
 """Timeouts and periods of the cluster, and the presets of ``timings``.
 
-``upstream`` holds the defaults of Kubernetes, etcd and kind. ``fast`` is a tenth of them: a failover of one minute
+``upstream`` holds the defaults of Kubernetes, etcd and kubeadm. ``fast`` is a tenth of them: a failover of one minute
 takes six seconds, and a run fits into half a minute. Every report names the timings that it used.
 
 `client_timeout` is the exception. It belongs to our workload clients, and a tenth of it would be shorter than the
@@ -22,8 +22,8 @@ class Timings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
     """Every timeout and period of the cluster. The defaults are those of Kubernetes and etcd.
 
     Sources: etcd tuning guide; component-base leader election defaults; kubelet configuration v1beta1;
-    kube-controller-manager flags (1.32); DefaultTolerationSeconds; kube-proxy configuration v1alpha1; kind's load
-    balancer template.
+    kube-controller-manager flags (1.32); DefaultTolerationSeconds; kube-proxy configuration v1alpha1; kubeadm's
+    static Pods and its guide to load balancers; the API server's etcd client.
     """
 
     etcd_heartbeat: Annotated[Period, Meta(description="Interval between heartbeats of the Raft leader.")] = 0.1
@@ -61,11 +61,24 @@ class Timings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
         Seconds, Meta(description="Delay before the first restart of a container. It doubles with each restart.")
     ] = 10.0
     container_backoff_max: Annotated[Seconds, Meta(description="Maximum delay before a restart.")] = 300.0
-    load_balancer_check: Annotated[Period, Meta(description="Interval between health checks of a backend.")] = 1.0
+    probe_period: Annotated[Period, Meta(description="Interval between the liveness probes of a static Pod.")] = 10.0
+    probe_timeout: Annotated[Period, Meta(description="Timeout of such a probe.")] = 15.0
+    load_balancer_check: Annotated[
+        Period, Meta(description="Interval between health checks of a backend. `behaviour: hardened` halves it.")
+    ] = 2.0
     proxy_min_sync: Annotated[
         Period, Meta(description="kube-proxy: minimum time between two updates of its forwarding table.")
     ] = 1.0
-    store_request_timeout: Annotated[Period, Meta(description="Timeout of an API server's request to etcd.")] = 5.0
+    etcd_keepalive: Annotated[
+        Period, Meta(description="Silence after which an API server pings an etcd member. The real one has no flag.")
+    ] = 30.0
+    etcd_keepalive_timeout: Annotated[
+        Period,
+        Meta(description="Time after which an unanswered ping, or unacknowledged data, ends that connection."),
+    ] = 10.0
+    store_request_timeout: Annotated[
+        Period, Meta(description="`behaviour: hardened`: timeout of an API server's request to etcd.")
+    ] = 5.0
     client_timeout: Annotated[Period, Meta(description="Timeout of a workload client's request.")] = 2.0
 
 

@@ -28,6 +28,7 @@ LoadBalancerEngine: TypeAlias = Literal["embedded", "haproxy"]
 ControlPlaneEngine: TypeAlias = Literal["embedded", "kubernetes"]
 RealComponent: TypeAlias = Literal["kube-apiserver", "kube-controller-manager", "kube-scheduler"]
 """The programs of the engine kubernetes."""
+Behaviour: TypeAlias = Literal["upstream", "hardened"]
 NetworkName: TypeAlias = Literal["loopback", "namespaces"]
 CLIENTS = "clients"
 """The node of the clients of a load, in a simulation and on a network of namespaces."""

@@ -52,7 +52,7 @@ class Haproxy(Balancer):
 
 
 def _config(plan: Plan, node: str) -> balancer.Config:
-    interval_s = plan.topology.timings.load_balancer_check
+    interval_s = plan.topology.timings.load_balancer_check / (2 if plan.topology.is_hardened else 1)
     return balancer.Config(
         port=API_SERVER,
         stats_port=LOAD_BALANCER_STATS,
