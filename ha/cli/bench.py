@@ -8,6 +8,7 @@ from multiprocessing import cpu_count
 from pathlib import Path
 
 from ha.bench.measure import CannotMeasureError, InterruptedBenchmarkError
+from ha.bench.programs import with_programs
 from ha.cli import errors
 from ha.cli.console import progress_console, show
 from ha.cli.errors import CommandError
@@ -20,13 +21,10 @@ from ha.spec import Benchmark
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.load import load_benchmark
-from ha.world.real.namespaces.probe import require_namespaces
 
 
 def bench(arguments: argparse.Namespace) -> int:
-    spec = load_benchmark(arguments.file)
-    if spec.measure == "network" or any(one.network == "namespaces" for one in spec.topologies.values()):
-        require_namespaces()
+    spec = with_programs(load_benchmark(arguments.file))
     directory = create_run_directory(arguments.out, spec.name)
     file = resolve(arguments.file)
     references = {**spec.references(), **spec.experiment_references()}.values()

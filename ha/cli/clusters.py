@@ -35,8 +35,7 @@ from ha.report.text import plural
 from ha.spec import Topology
 from ha.spec.load import load_topology
 from ha.world.real import daemon
-from ha.world.real.external_programs import locate_programs
-from ha.world.real.namespaces.probe import require_namespaces
+from ha.world.real.requirements import require_programs
 
 _UP_LIMIT_S = 210.0
 """Longer than the keeper waits for any cluster."""
@@ -49,15 +48,13 @@ def up(arguments: argparse.Namespace) -> int:
     topology = load_topology(arguments.file, **options)
     if arguments.timings is None and topology.timings_name == "fast":  # they fail over when a laptop is busy
         topology = load_topology(arguments.file, **options, timings="upstream")
-    topology = locate_programs(topology, arguments.file)
     name = arguments.name or topology.name
     if not is_name(name):
         raise CommandError(f"--name: found {name!r}; allowed: lower-case letters, digits and '-'", errors.BAD_INPUT)
     cluster = local_cluster(name)
     if cluster.keeper() is not None:
         raise CommandError(cluster.explain(), errors.BAD_INPUT)
-    if topology.network == "namespaces":
-        require_namespaces()
+    topology = require_programs(topology, arguments.file)
     begun_s = monotonic()
     state = _start(cluster, topology)
     if arguments.json:

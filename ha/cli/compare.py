@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from ha.bench.measure import CannotMeasureError
+from ha.bench.programs import with_programs
 from ha.cli import errors
 from ha.cli.console import progress_console, show
 from ha.cli.errors import CommandError
@@ -24,17 +25,13 @@ from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.load import load_benchmark, load_topology
 from ha.spec.problems import Problems
-from ha.world.real.external_programs import locate_programs
-from ha.world.real.namespaces.probe import require_namespaces
 
 _BENCHMARK = "stacked-or-external"
 _QUICK_FAILURES = 4
 
 
 def compare(arguments: argparse.Namespace) -> int:
-    spec = _with_options(load_benchmark(_BENCHMARK), arguments)
-    if spec.world == "real" and any(one.network == "namespaces" for one in spec.topologies.values()):
-        require_namespaces()
+    spec = with_programs(_with_options(load_benchmark(_BENCHMARK), arguments))
     target = create_run_directory(arguments.out, f"compare-{'-'.join(shape.name for shape in spec.shapes)}"[:63])
     copy_inputs(target, [resolve(_BENCHMARK), *(resolve(name) for name in arguments.topologies)])
     return run_comparison(spec, arguments, target, command(["compare", *_repeating_arguments(arguments)]))
@@ -66,11 +63,6 @@ def _with_options(spec: object, arguments: argparse.Namespace) -> Comparison:
 
 def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path, repeat: str) -> int:
     """Run a comparison, write its files into `target`, and print its tables. Returns the exit code."""
-    if spec.world == "real":
-        located = {
-            name: locate_programs(shape, name) for name, shape in zip(spec.topology_names, spec.shapes, strict=True)
-        }
-        spec = msgspec.structs.replace(spec, topologies=located)
     # These take a third of a second to import, so bad input is reported first.
     from ha.bench.comparison import compare as measure  # noqa: PLC0415
     from ha.report import comparison_page, directory  # noqa: PLC0415

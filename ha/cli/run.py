@@ -26,8 +26,7 @@ from ha.spec import Scenario
 from ha.spec.load import LoadedScenario, check_overridden, load_scenario
 from ha.spec.override import override
 from ha.spec.rules import advice
-from ha.world.real.external_programs import locate_programs
-from ha.world.real.namespaces.probe import require_namespaces
+from ha.world.real.requirements import require_programs
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -59,9 +58,9 @@ def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scen
         raise CommandError("--check-determinism needs --world sim", errors.BAD_INPUT)
     if arguments.watch and (spec.world == "sim" or arguments.repeat > 1):
         raise CommandError("--watch needs --world real, and a single run", errors.BAD_INPUT)
-    if spec.world == "real" and spec.topology.network == "namespaces":
-        require_namespaces()
-    return msgspec.structs.replace(spec, topology=locate_programs(spec.topology, arguments.file))
+    if spec.world == "sim":
+        return spec
+    return msgspec.structs.replace(spec, topology=require_programs(spec.topology, arguments.file))
 
 
 def _run_repeatedly(spec: Scenario, files: Sequence[Path], seeds: range, arguments: argparse.Namespace) -> int:

@@ -1,0 +1,29 @@
+"""Check that this machine has what a benchmark needs."""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+import msgspec
+
+from ha.spec import Benchmark
+from ha.spec.comparison import Comparison
+from ha.world.real.namespaces.probe import require_namespaces
+from ha.world.real.requirements import require_programs
+
+B = TypeVar("B", bound=Benchmark)
+
+
+def with_programs(spec: B) -> B:
+    """Return the benchmark with the paths of its real programs. Raises SpecError and NamespacesRefusedError."""
+    topologies = spec.topologies
+    if spec.measure == "network":
+        require_namespaces()
+    elif spec.measure in ("mutants", "simulation-speed"):
+        return spec
+    elif isinstance(spec, Comparison):
+        if spec.world == "sim":
+            return spec
+        topologies = dict(zip(spec.topology_names, spec.shapes, strict=True))
+    located = {name: require_programs(topology, name) for name, topology in topologies.items()}
+    return msgspec.structs.replace(spec, topologies=located)

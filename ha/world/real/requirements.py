@@ -1,0 +1,23 @@
+"""What a topology needs from this machine. Commands check it before they create any file."""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+
+from ha.spec import Topology
+from ha.world.real.external_programs import locate_programs
+from ha.world.real.namespaces.probe import require_namespaces
+
+_require_namespaces_once = cache(require_namespaces)
+
+
+def require_programs(topology: Topology, path: Path | str) -> Topology:
+    """Return the topology with the paths of its real programs, if this machine can run it. `path`: its file.
+
+    Raises SpecError if a program is missing, and NamespacesRefusedError if the machine refuses the network.
+    """
+    located = locate_programs(topology, path)
+    if topology.network == "namespaces":
+        _require_namespaces_once()
+    return located
