@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta
@@ -35,6 +35,13 @@ class ControlPlane(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
         dict[RealComponent, list[str]],
         Meta(description="engine kubernetes: more flags, as `--name=value`. Each replaces our flag of the same name."),
     ] = {}
+    etcd_servers: Annotated[
+        Literal["all", "one"],
+        Meta(
+            description="External etcd: the members that an API server uses. all: as kubeadm configures it. one: each "
+            "uses one member, in turn, and fails with it. With stacked etcd it always uses the member on its node."
+        ),
+    ] = "all"
 
     @property
     def binary(self) -> str | None:

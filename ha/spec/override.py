@@ -82,7 +82,8 @@ def override_topology(
         chosen = msgspec.structs.replace(topology.control_plane, engine=control_plane)
         topology = msgspec.structs.replace(topology, control_plane=chosen, network="namespaces")
     elif control_plane is not None:
-        topology = msgspec.structs.replace(topology, control_plane=ControlPlane(engine=control_plane))
+        chosen = ControlPlane(engine=control_plane, etcd_servers=topology.control_plane.etcd_servers)
+        topology = msgspec.structs.replace(topology, control_plane=chosen)
     if engine is not None:
         topology = msgspec.structs.replace(topology, etcd=msgspec.structs.replace(topology.etcd, engine=engine))
     if load_balancer is not None:

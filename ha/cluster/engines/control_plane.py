@@ -10,7 +10,7 @@ from ha.cluster.ports import API_SERVER
 from ha.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
 from ha.kube.client import KubeClient
 from ha.system.engine import Engine, Launch
-from ha.world import Host
+from ha.world import Address, Host
 
 if TYPE_CHECKING:
     from ha.cluster.plan import Plan
@@ -41,13 +41,20 @@ class ControlPlane(Engine["Plan"]):
         return []
 
 
+def etcd_servers(plan: Plan, node: str) -> list[Address]:
+    """Return the members that the API server of a node uses."""
+    if node in plan.members:
+        return [plan.members[node]]
+    members = list(plan.members.values())
+    if plan.topology.control_plane.etcd_servers == "one":
+        return [members[list(plan.api_servers).index(node) % len(members)]]
+    return members
+
+
 def _api_server(plan: Plan, node: str) -> apiserver.Config:
-    endpoints = list(plan.members.values())
-    if plan.topology.etcd.topology == "stacked":
-        endpoints = [plan.members[node]]
-    else:  # each API server prefers another member, to spread the load
-        first = list(plan.api_servers).index(node) % len(endpoints)
-        endpoints = endpoints[first:] + endpoints[:first]
+    endpoints = etcd_servers(plan, node)
+    first = list(plan.api_servers).index(node) % len(endpoints)  # hardened: each prefers another member
+    endpoints = endpoints[first:] + endpoints[:first]
     tls = plan.certificates.of(node, "kube-apiserver")
     return apiserver.Config(
         name=node,

@@ -16,7 +16,7 @@ import msgspec
 
 from ha.cluster import add_ons
 from ha.cluster.certificates import FRONT_PROXY_CLIENT
-from ha.cluster.engines.control_plane import ControlPlane, cloud_controller_manager_config
+from ha.cluster.engines.control_plane import ControlPlane, cloud_controller_manager_config, etcd_servers
 from ha.cluster.ports import METRICS
 from ha.controlplane import upstream
 from ha.http import Client, HttpError
@@ -81,7 +81,7 @@ def _launch(plan: Plan, node: str, name: RealComponent, flags: Mapping[str, obje
     own = [f"--{flag}={value}" for flag, value in flags.items() if flag not in replaced]
     if name == "kube-apiserver":
         etcd = _credentials(plan, node, "kube-apiserver-etcd-client")
-        needs, files = upstream.Dependency(str(_members(plan, node)[0]), "/health", etcd), {}
+        needs, files = upstream.Dependency(str(etcd_servers(plan, node)[0]), "/health", etcd), {}
     else:
         needs = upstream.Dependency(str(plan.api_servers[node]), "/readyz", tls)
         files = {_KUBECONFIG: _kubeconfig(plan, node, tls)}
@@ -105,7 +105,7 @@ def _api_server(plan: Plan, node: str) -> dict[str, object]:
         "etcd-cafile": etcd.authority,
         "etcd-certfile": etcd.certificate,
         "etcd-keyfile": etcd.key,
-        "etcd-servers": ",".join(url(member, etcd) for member in _members(plan, node)),
+        "etcd-servers": ",".join(url(member, etcd) for member in etcd_servers(plan, node)),
         "kubelet-client-certificate": tls.certificate,
         "kubelet-client-key": tls.key,
         "kubelet-preferred-address-types": "InternalIP,ExternalIP,Hostname",
@@ -120,11 +120,6 @@ def _api_server(plan: Plan, node: str) -> dict[str, object]:
         "service-account-signing-key-file": signer.key,
         "service-cluster-ip-range": plan.service_subnet,
     }
-
-
-def _members(plan: Plan, node: str) -> list[Address]:
-    """A stacked API server uses only the member on its node."""
-    return [plan.members[node]] if node in plan.members else list(plan.members.values())
 
 
 def _candidate(plan: Plan) -> dict[str, object]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+import msgspec
 import pytest
 
 from ha.cluster.certificates import issue_certificates
@@ -91,3 +92,19 @@ def test_extra_args_replace_flags_of_one_component(tmp_path) -> None:
 
     assert flags("kube-scheduler") == extra["kube-scheduler"]
     assert flags("kube-controller-manager") == ["--leader-elect-lease-duration=15s"]
+
+
+@pytest.mark.parametrize("engine", ["embedded", "kubernetes"])
+def test_etcd_servers_one_gives_the_api_servers_the_members_in_turn(tmp_path, engine: str) -> None:
+    nodes = "nodes: [{role: control-plane, count: 4}, {role: etcd, count: 3}]\netcd: {topology: external}\n"
+    topology = load(tmp_path, nodes + "control_plane: {etcd_servers: one}", control_plane=engine)
+    chosen = msgspec.structs.replace(topology.control_plane, directory="/bin")
+    topology, world = msgspec.structs.replace(topology, control_plane=chosen), SimWorld()
+    addresses = {node: world.address(node) for node in topology.node_roles}
+    planned = plan(topology, addresses, cluster_token="t", certificates=issue_certificates(world, topology))
+    for node, member in zip(planned.api_servers, ["etcd-1", "etcd-2", "etcd-3", "etcd-1"], strict=True):
+        config = planned.control_plane.launch(planned, node)[0].config
+        if engine == "embedded":
+            assert config.etcd == [str(planned.members[member])]
+        else:
+            assert f"--etcd-servers=https://{planned.members[member]}" in config.argv
