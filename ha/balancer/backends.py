@@ -16,6 +16,8 @@ down, clients are refused at once instead of queued, because they know how to re
 the last resort: a balancer that has just restarted must not refuse clients.
 
 Among equal backends, the one with the fewest connections wins. Ties are resolved round-robin, which is deterministic.
+
+With `upstream`, no backend is degraded, backends take turns, and every backend keeps its connections.
 """
 
 from __future__ import annotations
@@ -89,11 +91,18 @@ class Backend:
         self._worse_streak = self._better_streak = 0
         return Transition(self.name, before, result.state, at, result.reason)
 
+    def lower_on_failure(self, *, fall: int) -> None:
+        """Make the next check lower the state if it fails."""
+        self._worse_streak = fall - 1
+
 
 class Pool:
     """All backends, in the order of the configuration."""
 
-    def __init__(self, addresses: Iterable[tuple[str, Address]], *, fall: int, rise: int, at: float) -> None:
+    def __init__(
+        self, addresses: Iterable[tuple[str, Address]], *, fall: int, rise: int, at: float, upstream: bool = False
+    ) -> None:
+        self._upstream = upstream
         self.backends = [Backend(name, address) for name, address in addresses]
         for backend in self.backends:
             backend.since = at
@@ -113,6 +122,11 @@ class Pool:
             self.transitions.append(transition)
         return transition
 
+    def presume_up(self, backend: Backend, at: float) -> None:
+        """Start a backend as HAProxy does: up, but down at once if its first check fails."""
+        self.record(backend, CheckResult("up", "not checked yet"), at)
+        backend.lower_on_failure(fall=self._fall)
+
     def choose(self, tried: Collection[Backend] = ()) -> Backend | None:
         """The backend for the next connection, except those already `tried` for it."""
         best = max((b.rank for b in self.backends if b not in tried), default=0)
@@ -121,11 +135,13 @@ class Pool:
         candidates = [b for b in order if b not in tried and b.rank == best and (best > 0 or not b.is_checked)]
         if not candidates:
             return None
-        chosen = min(candidates, key=lambda b: b.sessions)
+        chosen = candidates[0] if self._upstream else min(candidates, key=lambda b: b.sessions)
         self._next = self.backends.index(chosen) + 1
         return chosen
 
     def ejected(self) -> list[Backend]:
         """The backends that must not keep their connections."""
+        if self._upstream:
+            return []
         best = max((b.rank for b in self.backends), default=0)
         return [b for b in self.backends if b.is_checked and (b.rank == 0 or b.rank < best)]

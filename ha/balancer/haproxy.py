@@ -1,10 +1,17 @@
 """Runs the real HAProxy in place of our load balancer, by replacing its own process with the executable.
 
-The configuration matches our balancer as far as possible. HAProxy relays idle connections without a timeout, because
-watches are idle. It checks its backends with the same request, interval and timeout. A failed connection counts as a
-failed check and triggers the next one; the client is redispatched to another backend. Marking a backend down closes
-its connections. HAProxy has no degraded state: an API server that can only serve reads is down. (kubeadm's guide
-checks every 2 s with fall 3 and rise 2.)
+With `upstream`, the configuration is that of kubeadm's guide (kubernetes/kubeadm, docs/ha-considerations.md): round
+robin, one retry on another backend, and checks of ``/healthz``. A backend that goes down keeps its connections.
+It differs from the guide in three points:
+
+* The guide closes connections that are idle for 35 s. Upstream's clients never are, because they send an HTTP/2 ping
+  after 30 s. Ours speak HTTP/1.1 and would lose healthy watches, so there is no such timeout.
+* Checks verify the certificate of the backend.
+* The first start waits for the API servers, as an operator can. Otherwise each would need `rise` checks to come up.
+
+Without `upstream`, it matches our hardened balancer as far as possible. A failed connection counts as a failed check
+and triggers the next one. Marking a backend down closes its connections. HAProxy has no degraded state: an API server
+that can only serve reads is down.
 
 Like ours, it is one process with one thread. It reports its statistics as CSV on the port where ours reports JSON.
 
@@ -22,8 +29,10 @@ from typing import NamedTuple
 import msgspec
 import trio
 
-from ha.balancer.balancer import Config as BalancerConfig
-from ha.world import Credentials, Host, external_source
+from ha.balancer.checks import wait_healthy
+from ha.balancer.config import RETRIES, handshake_timeout_s
+from ha.balancer.config import Config as BalancerConfig
+from ha.world import Address, Credentials, Host, external_source
 
 STATISTICS = "/stats;csv"
 """The path of the statistics that `parse_statistics` reads."""
@@ -51,12 +60,27 @@ class BackendState(NamedTuple):
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Replace this process with HAProxy. Raises OSError if the executable cannot run."""
+    task_status.started()
+    if config.balancer.upstream and _FILE not in host.disk.list(""):
+        await _wait_backends(host, config.balancer)
     text = configuration(config.balancer, host.address, host.subnet, config.stats_tls)
     await host.disk.replace(_FILE, text.encode())
     argv = [config.binary, "-db", "-f", _FILE]
     host.log("executing HAProxy", argv=argv)
-    task_status.started()
     host.processes.execute(argv)
+
+
+async def _wait_backends(host: Host, config: BalancerConfig) -> None:
+    """Wait until all backends are healthy. After the first one, wait no longer than HAProxy's checks would take."""
+
+    async def wait(backend: str) -> None:
+        await wait_healthy(host, Address.parse(backend), config)
+        scope = nursery.cancel_scope
+        scope.deadline = min(scope.deadline, trio.current_time() + config.rise * config.check_interval_s)
+
+    async with trio.open_nursery() as nursery:
+        for backend in config.backends.values():
+            nursery.start_soon(wait, backend)
 
 
 def configuration(config: BalancerConfig, address: str, subnet: str, stats_tls: Credentials | None = None) -> str:
@@ -68,6 +92,12 @@ def configuration(config: BalancerConfig, address: str, subnet: str, stats_tls: 
         # TLS 1.2 resumes sessions cheaply: see `ha.world.real.tls`.
         tls = f" check-ssl ssl-max-ver TLSv1.2 verify required ca-file {quote(config.check_tls.authority)}"
         up_interval_ms = max(interval_ms, timeout_ms)  # HAProxy also uses it as the timeout of the handshake
+    if config.upstream:
+        retries, balance = f"retries {RETRIES}\n    option redispatch", "roundrobin"
+        up_interval_ms, recheck_ms, reactions = max(interval_ms, _ms(handshake_timeout_s(config))), interval_ms, ""
+    else:
+        retries, balance = f"retries {max(1, len(config.backends) - 1)}\n    option redispatch 1", "leastconn"
+        reactions = " observe layer4 error-limit 1 on-error fail-check on-marked-down shutdown-sessions"
     guard = ""
     if stats_tls is not None:
         guard = f" ssl crt {quote(stats_tls.certificate)} verify required ca-file {quote(stats_tls.authority)}"
@@ -85,8 +115,7 @@ defaults
     timeout server {_MAX_TIMEOUT}
     timeout client-fin {_ms(config.close_timeout_s)}ms
     timeout server-fin {_ms(config.close_timeout_s)}ms
-    retries {max(1, len(config.backends) - 1)}
-    option redispatch 1
+    {retries}
     option splice-auto
 
 frontend control-plane
@@ -94,13 +123,13 @@ frontend control-plane
     default_backend {_POOL}
 
 backend {_POOL}
-    balance leastconn
+    balance {balance}
     source {external_source(subnet)}
     option httpchk
     http-check send meth GET uri {config.check_path} ver HTTP/1.1 hdr Host {_HOST} hdr User-Agent haproxy
     http-check expect status 200
     default-server inter {up_interval_ms}ms fastinter {recheck_ms}ms downinter {interval_ms}ms fall {config.fall} \
-rise {config.rise} observe layer4 error-limit 1 on-error fail-check on-marked-down shutdown-sessions
+rise {config.rise}{reactions}
 {servers}
 
 frontend statistics

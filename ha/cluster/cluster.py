@@ -15,7 +15,7 @@ from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
-from ha.cluster.view import View, is_api_server_ready, member_status
+from ha.cluster.view import View, fetch, is_api_server_ready, member_status
 from ha.cluster.workloads import drivers
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import EtcdError
@@ -33,8 +33,6 @@ from ha.system import EventLog, Supervisor, poll_ready
 from ha.workload import Context, Driver
 from ha.world import Credentials, Host, World
 
-_CHECKS = 10
-"""Health checks that a load balancer may need to eject a server."""
 _PROBE_KEY = b"ha-ready"
 
 
@@ -44,6 +42,8 @@ class _Clients:
     def __init__(self, host: Host, plan: Plan) -> None:
         self._members = {node: Client(host.net, address) for node, address in plan.members.items()}
         self._api_servers = {node: Client(host.net, address) for node, address in plan.api_servers.items()}
+        self._plan = plan
+        self._balancer = plan.balancer_stats and Client(host.net, plan.balancer_stats)
         self.endpoint = plan.endpoint and KubeClient(host.net, plan.endpoint, user_agent="ha-cluster", timeout_s=1.0)
 
     async def unready(self, nodes: Collection[str]) -> list[str]:
@@ -56,9 +56,23 @@ class _Clients:
                 unready.append(f"kube-apiserver on {node} is not ready")
         return unready
 
+    async def ejected(self, nodes: Collection[str]) -> list[str]:
+        """Describe the API servers on these nodes that get no connections. A hardened balancer admits them at once."""
+        if self._balancer is None or self._plan.topology.is_hardened:
+            return []
+        engine = self._plan.balancer
+        body = await fetch(self._balancer, "GET", engine.statistics_path, timeout_s=1.0)
+        if not body:
+            return ["the load balancer does not respond"]
+        backends, _ = engine.parse(body)
+        return [
+            f"the load balancer does not use {node}" for node, one in backends.items() if node in nodes and not one.up
+        ]
+
     async def aclose(self) -> None:
-        for client in (*self._members.values(), *self._api_servers.values()):
-            await client.aclose()
+        for client in (*self._members.values(), *self._api_servers.values(), self._balancer):
+            if client is not None:
+                await client.aclose()
         if self.endpoint is not None:
             await self.endpoint.aclose()
 
@@ -127,7 +141,7 @@ class Cluster(Supervisor):
         problems += [
             f"the load balancer still uses {node}, which is not ready since {since_s:.1f} s"
             for node, since_s in stale.items()
-            if log.now_s() - since_s > _CHECKS * timings.load_balancer_check + 2 * timings.client_timeout
+            if log.now_s() - since_s > self.plan.balancer.ejection_limit_s(self.plan) + 2 * timings.client_timeout
         ]
         return problems, not stale
 
@@ -138,7 +152,7 @@ class Cluster(Supervisor):
 
         Every etcd member must be a voter and have a leader, every API server must pass /readyz, every Node must be
         Ready, and the endpoint must accept a write. Without a control plane, the store must accept a write.
-        kube-proxy must have started once on every Node.
+        kube-proxy must have started once on every Node, and the load balancer must use every API server.
 
         The API servers also work while one member of an external etcd is down, so each member is queried directly.
         Nodes stay Ready for their grace period after the store fails, so only a write shows that it works.
@@ -165,6 +179,7 @@ class Cluster(Supervisor):
                 return unset
             self._is_set_up = True
             problems = self._node_problems((await clients.endpoint.list(NODE)).items) or await self._proxy_problems()
+            problems = problems or await clients.ejected(self.plan.nodes.keys() - self._off)
             if not problems:
                 await _write(clients.endpoint)
         except (HttpError, ApiError) as error:

@@ -98,7 +98,8 @@ def _control_plane(run: RecordedRun) -> Iterator[CheckResult]:
 
 def _routing(run: RecordedRun) -> Iterator[CheckResult]:
     events, topology = run.events, run.scenario.topology
-    if topology.count("load-balancer") and BALANCERS[topology.load_balancer.engine].reports_connections:
+    closes_connections = topology.is_hardened and topology.count("load-balancer")
+    if closes_connections and BALANCERS[topology.load_balancer.engine].reports_connections:
         found = routing.stale_connections(events)
         yield CheckResult("ejection", "the load balancer closes its connections to servers that are down", found)
     if run.is_recovered and any(workload.type == "churn" for workload in run.scenario.experiment.workloads):

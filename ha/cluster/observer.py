@@ -209,7 +209,7 @@ class Observer:
             body = await fetch(client, "GET", engine.statistics_path, timeout_s=_TIMEOUT_S)
             self._set_blind("load-balancer", blind=not body)
             backends, statistics = engine.parse(body) if body else ({}, None)
-            if statistics is not None:
+            if statistics is not None and self._plan.topology.is_hardened:  # upstream keeps such connections
                 self._report_stale_connections(statistics, polls)
             for name, up, reason in tracker.update(backends, statistics.transitions if statistics else ()):
                 self._emit(BackendChange(at_s=self._now_s(), backend=name, up=up, reason=reason))

@@ -9,6 +9,7 @@ import msgspec
 
 from ha import balancer
 from ha.balancer import Statistics, haproxy
+from ha.balancer.config import TIMEOUT_MIN_S
 from ha.balancer.haproxy import BackendState
 from ha.cluster.ports import API_SERVER, LOAD_BALANCER_STATS
 from ha.system.engine import Engine, Launch
@@ -16,8 +17,9 @@ from ha.system.engine import Engine, Launch
 if TYPE_CHECKING:
     from ha.cluster.plan import Plan
 
-_CHECK_TIMEOUT_MIN_S = 0.5
-"""A shorter timeout would eject healthy backends on a busy machine."""
+
+_HARDENED_CHECKS = 10
+"""Intervals that a hardened load balancer may need to eject a server."""
 
 
 class Balancer(Engine["Plan"]):
@@ -34,6 +36,13 @@ class Balancer(Engine["Plan"]):
         """Return the backends in a response from `statistics_path`, and the details if the engine has them."""
         statistics = msgspec.json.decode(body, type=Statistics)
         return {name: BackendState(b.state == "up", b.reason) for name, b in statistics.backends.items()}, statistics
+
+    def ejection_limit_s(self, plan: Plan) -> float:
+        """Return the longest time that it may use a server that fails every check."""
+        config = _config(plan, "load-balancer")
+        if not config.upstream:
+            return _HARDENED_CHECKS * config.check_interval_s
+        return config.fall * (config.check_interval_s + config.connect_timeout_s + config.check_timeout_s)
 
 
 class Haproxy(Balancer):
@@ -53,12 +62,23 @@ class Haproxy(Balancer):
 
 def _config(plan: Plan, node: str) -> balancer.Config:
     interval_s = plan.topology.timings.load_balancer_check / (2 if plan.topology.is_hardened else 1)
-    return balancer.Config(
+    config = balancer.Config(
         port=API_SERVER,
         stats_port=LOAD_BALANCER_STATS,
         backends={name: str(backend) for name, backend in plan.api_servers.items()},
         check_tls=plan.certificates.of(node, "load-balancer"),
         check_interval_s=interval_s,
-        check_timeout_s=max(interval_s, _CHECK_TIMEOUT_MIN_S),
-        connect_timeout_s=max(interval_s, _CHECK_TIMEOUT_MIN_S),
+        check_timeout_s=max(interval_s, TIMEOUT_MIN_S),
+        connect_timeout_s=max(interval_s, TIMEOUT_MIN_S),
+    )
+    if plan.topology.is_hardened:
+        return config
+    return msgspec.structs.replace(  # kubeadm's guide, and HAProxy's defaults of inter, fall and rise
+        config,
+        upstream=True,
+        check_path="/healthz",
+        check_timeout_s=max(5 * interval_s, TIMEOUT_MIN_S),  # 10 s at an interval of 2 s
+        connect_timeout_s=max(2.5 * interval_s, TIMEOUT_MIN_S),  # 5 s
+        fall=3,
+        rise=2,
     )

@@ -27,7 +27,7 @@ class ApiServer:
         await http.serve(await host.net.listen(PORT), self.handle, log=host.log, task_status=task_status)
 
     async def handle(self, request: http.Request) -> http.Response | http.StreamingResponse:
-        if request.path == "/readyz":
+        if request.path in ("/readyz", "/healthz"):
             return http.Response(200 if self.ready else 500)
         if request.path == "/livez":
             return http.Response(200 if self.live else 500)
