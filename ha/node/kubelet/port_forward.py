@@ -36,7 +36,7 @@ def is_supported(request: Request) -> bool:
 
 def _ports(request: Request) -> list[int]:
     """The ports that a client with a plain WebSocket requests. Empty for other clients and invalid ports."""
-    text = request.query.get("ports", "")
+    text = request.query.get("port") or request.query.get("ports", "")  # the real API server renames it to port
     if not _PORTS.fullmatch(text) or set(_CHANNELS).isdisjoint(offered_protocols(request)):
         return []
     ports = [int(port) for port in text.split(",")]

@@ -22,7 +22,8 @@ from ha.node.images import IMAGES
 from ha.node.kubelet.config import Config
 from ha.world import Host
 
-_VERSION = "v1.32.0"
+_VERSION = "v1.32.0+ha"
+"""The release whose protocols this kubelet speaks. The suffix shows that it is not upstream's program."""
 _RETRY_MIN_S = 0.1
 _RETRY_MAX_S = 2.0
 _START_S = 4.0
