@@ -61,13 +61,13 @@ def test_request_that_clients_cannot_parse_is_rejected(kubectl: Client, name: st
         _request(kubectl, name, b"-----BEGIN CERTIFICATE REQUEST-----\nYQ==\n-----END CERTIFICATE REQUEST-----\n")
 
 
+def test_request_for_the_group_of_administrators_is_rejected(kubectl: Client, name: str) -> None:
+    with pytest.raises(AssertionError, match=r"\(Forbidden\).* signer with system:masters group is not allowed"):
+        _request(kubectl, name, _pem("CN=ann,O=system:masters"))
+
+
 def test_invalid_request_fails(kubectl: Client, name: str) -> None:
-    cases = {
-        f"{name}-master": (_pem("CN=ann,O=system:masters"), "client auth"),
-        f"{name}-server": (_pem("CN=ann"), "server auth"),
-    }
-    for each, (pem, usage) in cases.items():
-        _request(kubectl, each, pem, usage)
-    kubectl("certificate", "approve", *cases)
-    kubectl("wait", "csr", *cases, "--for=condition=Failed")
-    assert "Issued" not in kubectl("get", "csr", *cases)
+    _request(kubectl, name, _pem("CN=ann"), "server auth")
+    kubectl("certificate", "approve", name)
+    kubectl("wait", "csr", name, "--for=condition=Failed")
+    assert "Issued" not in kubectl("get", "csr", name)

@@ -8,6 +8,8 @@ from functools import partial
 
 from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_name
+from ha.kube import errors
+from ha.kube.component_access import ADMINISTRATORS
 from ha.kube.errors import Cause
 from ha.kube.kinds import (
     CERTIFICATE_SIGNING_REQUEST,
@@ -18,9 +20,11 @@ from ha.kube.kinds import (
     Kind,
     Object,
 )
+from ha.kube.meta import name_of
 from ha.kube.selectors import SelectorError, from_label_selector
 
 _GROUP = "rbac.authorization.k8s.io"
+_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
 _SUBJECTS = ("ServiceAccount", "User", "Group")
 
 
@@ -156,7 +160,25 @@ def _validate_request(request: Object) -> list[Cause]:
     if "/" not in signer:
         text = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
         causes.append(Cause.invalid("spec.signerName", signer, text) if signer else Cause.required("spec.signerName"))
+    if not causes and signer == _CLIENT_SIGNER:
+        _restrict_subject(request)
     return causes
+
+
+def _restrict_subject(request: Object) -> None:
+    """Raise ApiError (403) for the group of administrators. Upstream: the plugin CertificateSubjectRestriction."""
+    from cryptography import x509  # noqa: PLC0415  (see `_pem_problem`)
+
+    try:
+        subject = x509.load_pem_x509_csr(b64decode(request["spec"]["request"])).subject
+        groups = [field.value for field in subject.get_attributes_for_oid(x509.NameOID.ORGANIZATION_NAME)]
+    except (ValueError, TypeError) as error:
+        raise errors.forbidden(
+            CERTIFICATE_SIGNING_REQUEST, name_of(request), f"failed to parse CSR: {error}"
+        ) from error
+    if ADMINISTRATORS in groups:
+        why = f"use of {_CLIENT_SIGNER} signer with {ADMINISTRATORS} group is not allowed"
+        raise errors.forbidden(CERTIFICATE_SIGNING_REQUEST, name_of(request), why)
 
 
 def _pem_problem(pem: bytes) -> str:
