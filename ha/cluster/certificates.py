@@ -17,6 +17,7 @@ from ha.spec.engines import engine_of
 from ha.world import Authority, Credentials, Identity, World
 
 FRONT_PROXY_CLIENT = "front-proxy-client"
+METRICS_SERVER = "metrics-server"
 _CANDIDATES = ("cloud-controller-manager", "kube-controller-manager", "kube-scheduler")
 _API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
 
@@ -72,8 +73,10 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:  # noq
         issue(kubernetes, node, balancer.name, Identity(balancer.name), world.address(node))
     signer = None
     if engine_of(topology, "control_plane").is_real:
-        front_proxy = world.authority("front-proxy").issue(FRONT_PROXY_CLIENT, Identity(FRONT_PROXY_CLIENT))
-        components |= {(node, FRONT_PROXY_CLIENT): front_proxy for node in topology.names("control-plane")}
+        front_proxy = world.authority("front-proxy")
+        for name, names in {FRONT_PROXY_CLIENT: [], METRICS_SERVER: [f"{METRICS_SERVER}.kube-system.svc"]}.items():
+            shared = front_proxy.issue(name, Identity(name), names)
+            components |= {(node, name): shared for node in topology.names("control-plane")}
         signer = world.authority("service-accounts").issue("signer", Identity("service-accounts"))
     return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem, service_accounts=signer)
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, TypeAlias
 import msgspec
 import trio
 
+from ha.cluster import metrics_api
 from ha.cluster.cluster import Cluster
 from ha.cluster.cluster_state import ClusterState
 from ha.cluster.kubeconfig import kubeconfig
@@ -58,6 +59,7 @@ async def serve_cluster(
             load_page()  # takes a while the first time, so do it while the nodes boot
 
         async with bring_up(cluster, "up", on_wait=wait) as host, trio.open_nursery() as nursery:
+            await metrics_api.install(host, cluster.plan, on_wait)
             outside = cluster.plan.with_addresses(world.outside)
             config = directory / "kubeconfig"
             if outside.endpoint is not None:

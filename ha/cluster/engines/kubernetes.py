@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from ha.cluster import add_ons
+from ha.cluster import add_ons, metrics_api
 from ha.cluster.certificates import FRONT_PROXY_CLIENT
 from ha.cluster.engines.control_plane import ControlPlane, cloud_controller_manager_config, etcd_servers
 from ha.cluster.ports import METRICS
@@ -38,6 +38,7 @@ class Kubernetes(ControlPlane):
 
     def launch(self, plan: Plan, node: str) -> list[Launch]:
         cloud = msgspec.structs.replace(cloud_controller_manager_config(plan, node), provisions_volumes=True)
+        cloud = msgspec.structs.replace(cloud, metrics_server=metrics_api.server_config(plan, node))
         return [
             _launch(plan, node, "kube-apiserver", _api_server(plan, node)),
             _launch(plan, node, "kube-controller-manager", _controller_manager(plan, node)),

@@ -8,7 +8,7 @@ Each served group has a local APIService, which is read-only. Lists also contain
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 import orjson
 
@@ -32,10 +32,25 @@ _COMPONENTS = {"controller-manager": "kube-controller-manager", "scheduler": "ku
 """The Lease of each ComponentStatus."""
 
 
+class _StoredObjects:
+    """Implements `resource_metrics.Objects`."""
+
+    def __init__(self, registry: Registry, reader: Reader) -> None:
+        self._registry, self._reader = registry, reader
+
+    async def read(self, kind: Kind, namespace: str | None, name: str) -> Object:
+        return await self._reader.read(kind, namespace, name)
+
+    async def list(self, kind: Kind, namespace: str | None, options: ListOptions) -> list[Object]:
+        strategy = self._registry.strategies[kind]
+        listed = await self._reader.list(strategy, namespace, options)
+        return [strategy.codec.decode(entry.raw, entry.revision) for entry in listed.entries]
+
+
 class ComputedObjects:
     def __init__(self, registry: Registry, reader: Reader, health: Health, net: Dialler) -> None:
         self._registry, self._reader, self._health = registry, reader, health
-        self._resource_metrics = ResourceMetrics(registry, reader, net)
+        self._resource_metrics = ResourceMetrics(_StoredObjects(registry, reader), net, registry.wall_clock)
 
     async def respond(self, request: Request, route: Route, verb: str) -> Response:
         """Raises ApiError."""
@@ -48,15 +63,7 @@ class ComputedObjects:
             items, metadata = await self._api_services(request)
         else:
             items = await self._resource_metrics.measure(route, request.query)
-        form = negotiate(request, is_list=route.name is None)
-        representation = make_representation(form, codec_of(route.kind), self._registry.wall_clock)
-        if route.name is None:
-            return json_response(request, orjson.dumps(representation.convert_list(items, metadata)))
-        item = next((item for item in items if item["metadata"]["name"] == route.name), None)
-        if item is None:
-            raise errors.not_found(route.kind, route.name)
-        head = {"kind": route.kind.kind, "apiVersion": route.kind.api_version}
-        return json_response(request, orjson.dumps(representation.convert({**head, **item})))
+        return computed_response(request, route, items, metadata, self._registry.wall_clock)
 
     async def _component_statuses(self) -> list[Object]:
         failures = {name: await self._find_failure(lease) for name, lease in _COMPONENTS.items()}
@@ -87,6 +94,21 @@ class ComputedObjects:
             and selection.fields.matches(strategy.selectable_fields(service))
         ]
         return selected, stored.metadata
+
+
+def computed_response(
+    request: Request, route: Route, items: list[Object], metadata: Object, wall_clock: Callable[[], float]
+) -> Response:
+    """Return the list, or the item that the path names, in the form that the client prefers. Raises ApiError."""
+    form = negotiate(request, is_list=route.name is None)
+    representation = make_representation(form, codec_of(route.kind), wall_clock)
+    if route.name is None:
+        return json_response(request, orjson.dumps(representation.convert_list(items, metadata)))
+    item = next((item for item in items if item["metadata"]["name"] == route.name), None)
+    if item is None:
+        raise errors.not_found(route.kind, route.name)
+    head = {"kind": route.kind.kind, "apiVersion": route.kind.api_version}
+    return json_response(request, orjson.dumps(representation.convert({**head, **item})))
 
 
 def _component_status(name: str, failure: str) -> Object:

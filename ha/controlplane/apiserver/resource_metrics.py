@@ -7,17 +7,15 @@ respond has no metrics. In a simulation there are none.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import aclosing
 from dataclasses import replace
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 import trio
 
 from ha.controlplane.apiserver.list_options import ListOptions, parse_list_options
 from ha.controlplane.apiserver.node_proxy import kubelet_address
-from ha.controlplane.apiserver.reading import Reader
-from ha.controlplane.apiserver.registry import Registry
 from ha.controlplane.apiserver.routing import Route
 from ha.http import Client, HttpError
 from ha.kube import errors
@@ -56,27 +54,30 @@ class _Usage(NamedTuple):
     usage: Mapping[_Consumer, Object]
 
 
+class Objects(Protocol):
+    """Where the Nodes and Pods are read. Both methods raise ApiError."""
+
+    async def read(self, kind: Kind, namespace: str | None, name: str) -> Object: ...
+
+    async def list(self, kind: Kind, namespace: str | None, options: ListOptions) -> list[Object]: ...
+
+
 class ResourceMetrics:
-    def __init__(self, registry: Registry, reader: Reader, net: Dialler) -> None:
-        self._registry, self._reader, self._net = registry, reader, net
+    def __init__(self, objects: Objects, net: Dialler, wall_clock: Callable[[], float]) -> None:
+        self._objects, self._net, self._wall_clock = objects, net, wall_clock
 
     async def measure(self, route: Route, query: Mapping[str, str]) -> list[Object]:
         """Return the usage of the nodes or Pods that a path names. Raises ApiError."""
         measured = NODE if route.kind == NODE_METRICS else POD
         if route.name is None:
-            objects = await self._list(measured, route.namespace, parse_list_options(query))
+            objects = await self._objects.list(measured, route.namespace, parse_list_options(query))
         else:
-            objects = [await self._reader.read(measured, route.namespace, route.name)]
+            objects = [await self._objects.read(measured, route.namespace, route.name)]
         items = await (self._measure_nodes(objects) if measured == NODE else self._measure_pods(objects))
         if route.name is not None and not items:
             name = route.name if route.namespace is None else f"{route.namespace}/{route.name}"
             raise errors.not_found(replace(route.kind, plural=route.kind.singular), name)
         return items
-
-    async def _list(self, kind: Kind, namespace: str | None, options: ListOptions) -> list[Object]:
-        strategy = self._registry.strategies[kind]
-        listed = await self._reader.list(strategy, namespace, options)
-        return [strategy.codec.decode(entry.raw, entry.revision) for entry in listed.entries]
 
     async def _measure_nodes(self, nodes: list[Object]) -> list[Object]:
         measured = await self._measure(nodes)
@@ -88,7 +89,7 @@ class ResourceMetrics:
 
     async def _measure_pods(self, pods: list[Object]) -> list[Object]:
         names = {pod["spec"].get("nodeName") for pod in pods}
-        nodes = await self._list(NODE, None, ListOptions())
+        nodes = await self._objects.list(NODE, None, ListOptions())
         measured = await self._measure(node for node in nodes if node["metadata"]["name"] in names)
         items = []
         for pod in pods:
@@ -105,7 +106,7 @@ class ResourceMetrics:
         return items
 
     def _head(self, obj: Object, window: str) -> Object:
-        now = timestamp(self._registry.wall_clock())
+        now = timestamp(self._wall_clock())
         kept = {name: value for name, value in obj["metadata"].items() if name in {"name", "namespace", "labels"}}
         return {"metadata": {**kept, "creationTimestamp": now}, "timestamp": now, "window": window}
 

@@ -4,6 +4,8 @@
   identified its machine.
 * A Node without a machine is removed.
 * A Service of type LoadBalancer gets the addresses at which clients reach it.
+
+With a real control plane, it also provisions volumes and serves the metrics API.
 """
 
 from __future__ import annotations
@@ -12,6 +14,7 @@ import trio
 
 from ha.controlplane.candidate import CandidateConfig, run_candidate
 from ha.controlplane.cloud_controller_manager.cloud import Cloud, Machine
+from ha.controlplane.cloud_controller_manager.metrics_server import MetricsServerConfig, serve_metrics
 from ha.controlplane.cloud_controller_manager.node import NodeController, NodeLifecycleController
 from ha.controlplane.cloud_controller_manager.provisioner import Provisioner
 from ha.controlplane.cloud_controller_manager.service import ServiceController
@@ -20,7 +23,7 @@ from ha.kube.client import KubeClient
 from ha.kube.events import EventRecorder
 from ha.world import Host
 
-__all__ = ["LEASE_NAME", "Cloud", "Config", "Machine", "serve"]
+__all__ = ["LEASE_NAME", "Cloud", "Config", "Machine", "MetricsServerConfig", "serve"]
 
 LEASE_NAME = "cloud-controller-manager"
 
@@ -30,6 +33,7 @@ class Config(CandidateConfig, frozen=True, forbid_unknown_fields=True, kw_only=T
     cloud: Cloud
     provisions_volumes: bool = False
     """True beside a real controller-manager, which creates no volumes."""
+    metrics_server: MetricsServerConfig | None = None
 
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -46,4 +50,9 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
             controllers["provisioner"] = Provisioner(context)
         return Manager(context, controllers)
 
-    await run_candidate(host, config, LEASE_NAME, LEASE_NAME, make, task_status=task_status)
+    if config.metrics_server is None:
+        await run_candidate(host, config, LEASE_NAME, LEASE_NAME, make, task_status=task_status)
+        return
+    async with trio.open_nursery() as nursery:
+        await nursery.start(serve_metrics, host, config, config.metrics_server)
+        await run_candidate(host, config, LEASE_NAME, LEASE_NAME, make, task_status=task_status)

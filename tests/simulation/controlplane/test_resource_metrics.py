@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
+from contextlib import aclosing
+from functools import partial
 
 import pytest
 import trio
 
+from ha.controlplane.candidate import CandidateConfig
+from ha.controlplane.cloud_controller_manager.metrics_server import MetricsServerConfig, serve_metrics
+from ha.http import Client
+from ha.kube.component_access import ADMINISTRATORS
 from ha.kube.kinds import POD
-from ha.world import ResourceUsage
+from ha.world import Address, Identity, ResourceUsage, with_tls
 from ha.world.sim.host import SimProcesses
 from tests.simulation.controlplane.cluster import Cluster, pod
 
@@ -98,3 +105,31 @@ async def test_metrics_can_only_be_read(cluster: Cluster) -> None:
         ("nodes", "NodeMetrics", ["get", "list"]),
         ("pods", "PodMetrics", ["get", "list"]),
     ]
+
+
+async def test_the_server_for_a_real_control_plane_serves_only_the_front_proxy(measured: Cluster) -> None:
+    world, front_proxy = measured.world, Identity("front-proxy-client")
+    authority = world.authority("front-proxy")
+    admin = measured.credentials("cp", "admin", ADMINISTRATORS)
+    tls = authority.issue("server", Identity("metrics-server"), [world.address("cp")])
+    config = MetricsServerConfig(port=4443, tls=tls, front_proxy=front_proxy, kubelet_tls=admin)
+    candidate = CandidateConfig(name="cp", api_server=measured.server, port=0, tls=admin)
+    await world.start("cp", partial(serve_metrics, candidate=candidate, config=config), process="metrics")
+
+    async def get(path: str, identity: Identity = front_proxy) -> tuple[int, dict]:
+        net = with_tls(world.host("tester").net, authority.issue(identity.user, identity))
+        async with aclosing(Client(net, Address(world.address("cp"), config.port))) as client:
+            response = await client.request("GET", path, timeout_s=10)
+        return response.status, json.loads(response.body)
+
+    assert await get(API) == (200, await measured.api.get(API))
+    _, pods = await get(f"{API}/pods?labelSelector=app%3Db")
+    assert [(pod["metadata"]["name"], _millicores(pod["containers"][0]["usage"])) for pod in pods["items"]] == [
+        ("b", 250)
+    ]
+    assert (await get(f"{API}/nodes/n1"))[1]["usage"]["memory"] == "20480Ki"
+    for path, status in {f"{API}/nodes/n3": 404, f"{API}/nodes?watch=1": 405, "/openapi/v2": 404}.items():
+        assert (await get(path))[0] == status
+    assert (await get(f"{API}/nodes", Identity("other")))[0] == 403
+    world.cut("cp", "api")
+    assert (await get(f"{API}/nodes"))[0] == 503
