@@ -18,6 +18,8 @@ from tests import machine
 from tests.programs import IN_CI
 
 COMMAND = [sys.executable, "-m", "ha.cli.main"]
+UP_OPTIONS = os.environ.get("HA_UP_OPTIONS", "").split()
+"""For the clusters that tests share. With ``--real``, they run the real programs."""
 
 
 def ha(

@@ -21,7 +21,7 @@ import yaml
 from ha.metrics import parse
 from ha.spec.load import load_scenario
 from tests.e2e.browser import chromium
-from tests.e2e.cli.ha import COMMAND, ha, processes_of, wait_for_output, wait_gone
+from tests.e2e.cli.ha import COMMAND, UP_OPTIONS, ha, processes_of, wait_for_output, wait_gone
 from tests.programs import require
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ NO_METRIC = re.compile(r"histogram_quantile|by \(.*?\)")
 def home(tmp_path_factory: pytest.TempPathFactory):
     """A home directory with a running cluster, which is stopped at the end."""
     path = tmp_path_factory.mktemp("home")
-    done = ha("up", "stacked-3", "--json", home=path)
+    done = ha("up", "stacked-3", "--json", *UP_OPTIONS, home=path, timeout_s=190)
     assert done.returncode == 0, done.stderr
     yield path
     ha("down", "--all", home=path)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 from collections.abc import Iterator
@@ -12,18 +13,19 @@ from uuid import uuid4
 
 import pytest
 
-from tests.e2e.cli.ha import ha, wait_gone
+from tests.e2e.cli.ha import UP_OPTIONS, ha, wait_gone
 from tests.fakes.apiserver import DENIAL
 from tests.fakes.crontabs import crontab, definition
 from tests.programs import require
 
 RECENT = Path(__file__).parents[3] / ".clients"
-UP_OPTIONS = os.environ.get("HA_UP_OPTIONS", "").split()
-"""With ``--real``, these tests run against the real control plane."""
 
 
 @pytest.fixture(scope="package")
 def kubeconfig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    if kept := os.environ.get("HA_TEST_KUBECONFIG"):  # of a cluster that `ha up` has started
+        yield Path(kept)
+        return
     with running_cluster("single-node", tmp_path_factory.mktemp("home")) as path:
         yield path
 
@@ -53,7 +55,13 @@ class Client:
 
     def __call__(self, *arguments: str, expect: int = 0, stdin: str | None = None) -> str:
         """Run a command. Return its output, and its errors too if it is expected to fail."""
-        done = subprocess.run(
+        done = self.run(*arguments, stdin=stdin)
+        assert done.returncode == expect, done.stdout + done.stderr
+        return done.stdout + (done.stderr if expect else "")
+
+    def run(self, *arguments: str, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
+        """Run a command that may succeed or fail."""
+        return subprocess.run(
             [self._program, *arguments],
             input=stdin,
             capture_output=True,
@@ -62,8 +70,6 @@ class Client:
             env=self._environment,
             check=False,
         )
-        assert done.returncode == expect, done.stdout + done.stderr
-        return done.stdout + (done.stderr if expect else "")
 
     def start(self, *arguments: str) -> subprocess.Popen[str]:
         """Start a command that runs until it is killed."""
@@ -80,6 +86,22 @@ def kubectl(request: pytest.FixtureRequest, kubeconfig: Path) -> Client:
 @pytest.fixture
 def helm(kubeconfig: Path) -> Client:
     return Client(require(RECENT / "helm"), kubeconfig)
+
+
+@pytest.fixture
+def nodes(kubeconfig: Path) -> dict[str, str]:
+    """The roles of the cluster's Nodes, by name."""
+    records = state_of(kubeconfig)["nodes"]
+    return {node["name"]: node["role"] for node in records if node["role"] in ("control-plane", "worker")}
+
+
+def state_of(kubeconfig: Path) -> dict:
+    return json.loads(kubeconfig.with_name("cluster.json").read_text())
+
+
+def is_real(kubeconfig: Path) -> bool:
+    """Whether the cluster has the real control plane."""
+    return state_of(kubeconfig)["shape"].get("control_plane", {}).get("engine") == "kubernetes"
 
 
 @pytest.fixture

@@ -43,4 +43,5 @@ def test_a_service_account_works_outside_and_inside_of_a_pod(kubectl: Client, na
     assert kubectl("logs", name) == f"pod/{name}\n"
 
     kubectl("delete", "pod,serviceaccount", name)
-    assert "You must be logged in" in kubectl(f"--user={name}", "get", "pods", expect=1)
+    # The real API server caches a successful authentication for 10 seconds.
+    until(lambda: "You must be logged in" in kubectl.run(f"--user={name}", "get", "pods").stderr)

@@ -120,9 +120,10 @@ def test_commands_that_change_a_node(kubectl: Client, name: str) -> None:
 def test_drain(kubectl: Client, name: str) -> None:
     kubectl("run", name, "--image=pause:1")
     kubectl("wait", "--for=condition=Ready", f"pod/{name}", "--timeout=30s")
-    kubectl("drain", "control-plane-1", "--force", f"--pod-selector=run={name}", "--timeout=60s")
+    node = get(kubectl, "pod", name)["spec"]["nodeName"]
+    kubectl("drain", node, "--force", f"--pod-selector=run={name}", "--timeout=60s")
     assert "NotFound" in kubectl("get", "pod", name, expect=1)
-    kubectl("uncordon", "control-plane-1")
+    kubectl("uncordon", node)
 
 
 @pytest.mark.parametrize(

@@ -30,13 +30,14 @@ def _table(output: str) -> list[list[str]]:
     return [re.split(r"\s{2,}", line.strip()) for line in output.splitlines()]
 
 
-def test_nodes(kubectl: Client) -> None:
-    header, row = _table(kubectl("get", "nodes"))
+def test_nodes(kubectl: Client, nodes: dict[str, str]) -> None:
+    header, row, *others = _table(kubectl("get", "nodes"))
+    assert [cells[0] for cells in (row, *others)] == list(nodes)
     assert header == ["NAME", "STATUS", "ROLES", "AGE", "VERSION"]
     assert row[:3] == ["control-plane-1", "Ready", "control-plane"]
     assert re.fullmatch(r"\d+(s|m|m\d+s)", row[3])
     assert row[4].startswith("v1.")
-    header, row = _table(kubectl("get", "nodes", "-o", "wide"))
+    header, row, *_ = _table(kubectl("get", "nodes", "-o", "wide"))
     assert header[5:] == ["INTERNAL-IP", "EXTERNAL-IP", "OS-IMAGE", "KERNEL-VERSION", "CONTAINER-RUNTIME"]
     assert row[5].startswith(("127.", "10."))
 
@@ -52,7 +53,7 @@ def test_a_node_describes_its_machine(kubectl: Client) -> None:
     assert sum(int(cpu.removesuffix("m")) for cpu in requests) == 650
 
 
-def test_workloads(kubectl: Client, name: str) -> None:
+def test_workloads(kubectl: Client, nodes: dict[str, str], name: str) -> None:
     kubectl("create", "-f", "-", stdin=DEPLOYMENT.replace("NAME", name))
     kubectl("rollout", "status", f"deployment/{name}", "--timeout=30s")
     header, row = _table(kubectl("get", "deployment", name))
@@ -60,7 +61,8 @@ def test_workloads(kubectl: Client, name: str) -> None:
     assert row[:4] == [name, "2/2", "2", "2"]
     header, *rows = _table(kubectl("get", "pods", "-l", f"app={name}", "-o", "wide"))
     assert header[:7] == ["NAME", "READY", "STATUS", "RESTARTS", "AGE", "IP", "NODE"]
-    assert [(row[1], row[2], row[3], row[6]) for row in rows] == [("1/1", "Running", "0", "control-plane-1")] * 2
+    assert [row[1:4] for row in rows] == [["1/1", "Running", "0"]] * 2
+    assert {nodes[row[6]] for row in rows} == {"worker" if "worker" in nodes.values() else "control-plane"}
     header, row = _table(kubectl("get", "replicasets", "-l", f"app={name}"))
     assert (header, row[1:4]) == (["NAME", "DESIRED", "CURRENT", "READY", "AGE"], ["2", "2", "2"])
 

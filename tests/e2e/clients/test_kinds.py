@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 
 import pytest
 
-from tests.e2e.clients.conftest import Client
+from tests.e2e.clients.conftest import Client, is_real
+from tests.e2e.clients.test_workloads import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
@@ -27,4 +29,10 @@ def test_kinds_that_kubectl_creates(kubectl: Client, name: str) -> None:
     assert f"Role/{name}" in rows
     subjects = json.loads(kubectl("get", "clusterrolebinding", name, "-o", "json"))["subjects"]
     assert subjects == [{"kind": "ServiceAccount", "name": "default", "namespace": "default"}]
-    assert "NotSupported" in kubectl("describe", "ingress", name)
+
+
+def test_an_ingress_warns_that_no_controller_exists(kubectl: Client, kubeconfig: Path, name: str) -> None:
+    if is_real(kubeconfig):
+        pytest.skip("only the embedded controller-manager records this event")
+    kubectl("create", "ingress", name, "--rule=a.example.com/=svc:80")
+    until(lambda: "NotSupported" in kubectl("describe", "ingress", name))

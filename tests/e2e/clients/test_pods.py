@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 from pathlib import Path
 from typing import Any
+from urllib.error import URLError
 from urllib.request import urlopen
 
 import pytest
 
+from ha.world.real.namespaces.access import outside
 from ha.world.real.network import actual_port
 from tests.e2e.clients.conftest import Client
 from tests.e2e.clients.test_workloads import field, until
@@ -54,6 +56,17 @@ def _get(kubectl: Client, *arguments: str) -> Any:
     return json.loads(kubectl("get", *arguments, "-o", "json"))
 
 
+def _fetch(ip: str) -> bytes | None:
+    """Return the page of a Pod. None: its port is not forwarded to this machine yet."""
+    try:
+        with urlopen(f"http://{ip}:{actual_port(80)}", timeout=10) as page:
+            return page.read()
+    except URLError as error:
+        if not isinstance(error.reason, ConnectionRefusedError):
+            raise
+        return None
+
+
 def test_commands_run_in_a_file_system_of_their_own(kubectl: Client, name: str) -> None:
     kubectl("create", "configmap", name, "--from-literal=key=value")
     kubectl("create", "-f", "-", stdin=POD.replace("NAME", name))
@@ -87,8 +100,8 @@ def test_exec(kubectl: Client, name: str, tmp_path: Path) -> None:
     assert "not found in $PATH" in kubectl("exec", name, "--", "no-such-program", expect=127)
     (tmp_path / "index.html").write_text("copied")
     kubectl("cp", str(tmp_path / "index.html"), f"{name}:/usr/share/nginx/html/index.html")
-    with urlopen(f"http://{_get(kubectl, 'pod', name)['status']['podIP']}:{actual_port(80)}") as page:
-        assert page.read() == b"copied"
+    ip = field(kubectl, "pod", name, ".status.podIP")
+    assert until(lambda: _fetch(outside(ip) if ip.startswith("10.") else ip)) == b"copied"
     kubectl("expose", "pod", name, "--port=80")
     retry = ("--retry", "20", "--retry-all-errors", "--retry-delay", "1")  # until the new Service is known on the node
     assert kubectl("exec", name, "--", "curl", "-sS", *retry, f"http://{name}.default.svc") == "copied"

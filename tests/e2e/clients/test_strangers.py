@@ -12,16 +12,13 @@ from pathlib import Path
 import pytest
 
 from ha.world import Address
+from tests.e2e.clients.conftest import state_of
 from tests.unit.node.proxy.test_dns import query
 
 pytestmark = pytest.mark.e2e
 
 NOBODY = 65534
 LISTEN = "0A"
-
-
-def _state(kubeconfig: Path) -> dict:
-    return json.loads(kubeconfig.with_name("cluster.json").read_text())
 
 
 def _connect(address: Address, uid: int, kind: int = socket.SOCK_STREAM) -> socket.socket:
@@ -37,7 +34,7 @@ def _connect(address: Address, uid: int, kind: int = socket.SOCK_STREAM) -> sock
 
 def assert_every_port_refuses_other_users(kubeconfig: Path) -> None:
     """Find all listeners of the nodes and the keeper. Each must close a stranger's connection without reading it."""
-    state, ports = _state(kubeconfig), set()
+    state, ports = state_of(kubeconfig), set()
     ips = {Address.parse(state["chaos"]).ip, *(node["address"] for node in state["nodes"])}
     for fields in map(str.split, Path("/proc/net/tcp").read_text().splitlines()[1:]):
         ip, port = (int(number, 16) for number in fields[1].split(":"))
@@ -51,7 +48,7 @@ def assert_every_port_refuses_other_users(kubeconfig: Path) -> None:
 
 
 def test_a_fault_needs_the_token(kubeconfig: Path) -> None:
-    state = _state(kubeconfig)
+    state = state_of(kubeconfig)
     fault = json.dumps({"fault": "clock-offset", "at": 0, "offset": 0.001, "target": {"select": "control-plane"}})
     for prefix, is_injected in (("", False), ("wrong ", False), (f"{state['token']} ", True)):
         with socket.create_connection(Address.parse(state["chaos"]), timeout=10) as keeper:
@@ -61,7 +58,7 @@ def test_a_fault_needs_the_token(kubeconfig: Path) -> None:
 
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can act as another user")
 def test_dns_ignores_datagrams_of_other_users(kubeconfig: Path) -> None:
-    server = Address(_state(kubeconfig)["nodes"][0]["address"], 53)
+    server = Address(state_of(kubeconfig)["nodes"][0]["address"], 53)
     with _connect(server, NOBODY, socket.SOCK_DGRAM) as stranger, _connect(server, 0, socket.SOCK_DGRAM) as owner:
         for client in (stranger, owner):
             client.send(query("kubernetes.default.svc.cluster.local"))

@@ -7,6 +7,7 @@ import re
 import pytest
 
 from tests.e2e.clients.conftest import Client
+from tests.e2e.clients.test_workloads import field
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
@@ -26,7 +27,7 @@ def test_top(kubectl: Client, name: str) -> None:
         cpu, memory = _usage(kubectl("top", "pod", name))[name]
         assert cpu > 100
         assert memory > 0
-        assert _usage(kubectl("top", "nodes"))["control-plane-1"][0] > 100
+        assert _usage(kubectl("top", "nodes"))[field(kubectl, "pod", name, ".spec.nodeName")][0] > 100
     finally:
         kubectl("delete", "pod", name, "--grace-period=0", "--force")
     components = _usage(kubectl("top", "pods", "-n", "kube-system", "-l", "tier=control-plane"))
@@ -35,8 +36,8 @@ def test_top(kubectl: Client, name: str) -> None:
     assert all(memory > 0 for _, memory in components.values())
 
 
-def test_the_metrics_api_is_discovered(kubectl: Client) -> None:
+def test_the_metrics_api_is_discovered(kubectl: Client, nodes: dict[str, str]) -> None:
     assert "metrics.k8s.io/v1beta1" in kubectl("api-versions").splitlines()
-    header, row = kubectl("get", "nodes.metrics.k8s.io").splitlines()
+    header, *rows = kubectl("get", "nodes.metrics.k8s.io").splitlines()
     assert header.split() == ["NAME", "CPU", "MEMORY", "WINDOW"]
-    assert row.split()[0] == "control-plane-1"
+    assert [row.split()[0] for row in rows] == list(nodes)

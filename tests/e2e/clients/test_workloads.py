@@ -103,10 +103,11 @@ def test_drain_respects_a_disruption_budget(kubectl: Client, name: str) -> None:
     kubectl("rollout", "status", f"deployment/{name}", "--timeout=60s")
     selector = {"matchLabels": {"app": "NAME"}}
     kubectl("create", "-f", "-", stdin=manifest("PodDisruptionBudget", "policy/v1", name, selector=selector))
-    drain = ("drain", "control-plane-1", f"--pod-selector=app={name}")
+    node = field(kubectl, "pods", f"-lapp={name}", ".items[0].spec.nodeName")
+    drain = ("drain", node, f"--pod-selector=app={name}")
     assert "disruption budget" in kubectl(*drain, "--timeout=2s", expect=1)
     kubectl("patch", "pdb", name, "-p", '{"spec": {"minAvailable": 0}}')
     until(lambda: field(kubectl, "pdb", name, ".status.disruptionsAllowed") == "1")
     assert "evicted" in kubectl(*drain, "--timeout=30s")
-    kubectl("uncordon", "control-plane-1")
+    kubectl("uncordon", node)
     kubectl("delete", f"deployment/{name}", f"pdb/{name}")

@@ -16,6 +16,8 @@ config_map.delete()
 
 declared = CustomResourceDefinition(definition)
 declared.create()
+while declared.status.get("conditions") is None:  # the real API server sends null at first, and kr8s then fails
+    declared.refresh()
 declared.wait("condition=Established", timeout=10)
 obj = new_class(custom["kind"], "stable.example.com/v1", namespaced=True)(custom)
 obj.create()
