@@ -5,7 +5,8 @@ The rounds after them are *short* (`short_rounds`). The topologies take turns, a
 one. Runs in the real world follow each other; simulations run in parallel.
 
 A comparison also measures the undisturbed cluster, simulates the loss of every pair of machines (`machine_pairs`), and
-computes how often machines that fail independently stop a topology (`reliability`).
+computes how often machines that fail independently stop a topology (`reliability`). The simulations come first,
+so that an interrupted comparison lacks only rounds.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from ha.bench import machine_pairs, outages, reliability, short_rounds
 from ha.bench.measure import CannotMeasureError, Listener, Session, rotated
 from ha.bench.pool import process_pool
 from ha.cluster.system import KUBERNETES
+from ha.concurrency import background
 from ha.experiment import environment, processes, simulation
 from ha.experiment.branching import BranchingSimulator
 from ha.experiment.failures import unwrapped_errors
@@ -40,12 +42,13 @@ from ha.history.comparison import (
     Reliability,
     UndisturbedRun,
 )
-from ha.history.result import Result, Run
+from ha.history.result import Result, Run, Window
 from ha.spec import ROLES, Expect, Experiment, Scenario, Topology, Workload, load
 from ha.spec.comparison import ComparedFailure, Comparison
 from ha.spec.override import override, scale_times
 from ha.system import NoLeaderSeenError, NotReadyError
 from ha.workload import NotSetUpError
+from ha.world.real.machine_load import sample_timers
 from ha.world.real.zygote.client import WorldLostError
 from ha.world.real.zygote.process import LeftoverError
 from ha.world.sim import EscapeError
@@ -56,7 +59,11 @@ _UNDISTURBED_LOAD = [Workload(type="register", clients=16, keys=100)]
 """Clients in a closed loop, so that the figures show what the cluster can do."""
 _ROUNDS_PER_BOOT = 10
 """Short rounds that share one simulated boot."""
-_LAST_STEP = "simulating every pair of machines, and other topologies"
+_FIRST_STEP = "simulating every pair of machines, and other topologies"
+_STALL_S = 0.1
+"""A timer that fires this late shows a stall of the machine."""
+_OVERHEAD_S = {"embedded": 10.0, "kubernetes": 35.0}
+"""By control plane: about how long a real run takes to boot, recover and stop on two cores."""
 _OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.3, "lose-two-of-five": 0.2}
 """The pace of each extra experiment. They answer the questions that the compared failures do not cover."""
 _OTHER_LOAD = [Workload(type="create", rate_per_s=1.0), Workload(type="deployment", replicas=4)]
@@ -114,18 +121,22 @@ def compare(
         directory,
         _Figures,
         identity={"comparison": spec, "code": environment.code_digest(), "machine": environment.machine()},
-        cases=[*(step.name for step in steps), _LAST_STEP],
+        cases=[_FIRST_STEP, *(step.name for step in steps)],
         rounds=1,  # the name of a step contains its rounds
         jobs=jobs,
         listener=listener,
     )
     interrupted = False
     try:
+        pending = [step for step in steps if not session.figures(step.name)]
+        if spec.world == "real":
+            listener.note(f"this takes about {_minutes(pending)} min; after Ctrl-C, the same command continues")
+        if not session.figures(_FIRST_STEP):
+            _run_first_step(session, spec.shapes)
         measure = _run_simulated if spec.world == "sim" else partial(_run_real, keep=keep, repeat=repeat)
-        measure(session, [step for step in steps if not session.figures(step.name)])
-        _run_last_step(session, spec.shapes)
+        measure(session, pending)
     except KeyboardInterrupt:
-        if not session.measured:
+        if not any(figures.runs or figures.undisturbed for figures in _finished(session)):
             raise
         interrupted = True
     finally:
@@ -152,6 +163,9 @@ def compare(
         repair_s=_REPAIR_S,
         world=spec.world,
         engine=topology.etcd.engine,
+        control_plane=topology.control_plane.engine,
+        load_balancer=topology.load_balancer.engine,
+        behaviour=topology.behaviour,
         timings=topology.timings_name,
         timings_s=msgspec.structs.asdict(topology.timings),
         pace=spec.pace,
@@ -164,6 +178,16 @@ def compare(
         repeat=repeat,
         interrupted=interrupted,
     )
+
+
+def _minutes(steps: Sequence[_Step]) -> int:
+    """Estimate how long steps take in the real world. Most faults end before half of their limit."""
+    total_s = sum(
+        _OVERHEAD_S[step.scenarios[0].topology.control_plane.engine]
+        + sum(one.experiment.duration_s for one in step.scenarios) / 2
+        for step in steps
+    )
+    return 1 + round(total_s / 60)
 
 
 def _finished(session: Session[_Figures]) -> list[_Figures]:
@@ -179,7 +203,7 @@ def _real_steps(spec: Comparison) -> Iterator[_Step]:
     for i in range(spec.rounds):
         topologies, rounds = rotated(spec.shapes, i), range(i, i + 1)
         if i < spec.first_short_round:
-            undisturbed = [_undisturbed_scenario(spec, topology) for topology in topologies]
+            undisturbed = [_undisturbed_scenario(spec, topology) for topology in topologies if i == 0]
             yield from (_Step(rounds, [scenario]) for scenario in [*undisturbed, *_scenarios(spec, topologies)])
         else:
             yield from (_Step(rounds, _scenarios(spec, [topology]), is_short=True) for topology in topologies)
@@ -264,15 +288,28 @@ def _run_short(step: _Step, directory: Path) -> _Figures:
 
 def _run_full(step: _Step, directory: Path, keep: Callable[[Run, Path], None], repeat: str) -> _Figures:
     (scenario,) = step.scenarios
-    run = trio.run(
-        partial(processes.run_scenario, KUBERNETES, scenario, seed=step.seed, directory=directory, repeat=repeat)
-    )
+    run, stalls = trio.run(_run_watched, scenario, step.seed, directory, repeat)
     keep(run, directory)
     if not scenario.experiment.faults:
         return _Figures(undisturbed=[_undisturbed(step, run.result)])
     # A resumed comparison has a new directory next to this one. The path works from both.
     path = Path("..", *directory.parts[-3:])
-    return _Figures(runs=[outages.summarize(run, scenario, step.rounds[0], str(path))])
+    return _Figures(runs=[outages.summarize(run, scenario, step.rounds[0], str(path), stalls)])
+
+
+async def _run_watched(scenario: Scenario, seed: int, directory: Path, repeat: str) -> tuple[Run, list[Window]]:
+    """Run a scenario. Also return when the machine stalled, on the clock of the run."""
+    stalls: list[Window] = []
+
+    def record(late_s: float) -> None:
+        if late_s > _STALL_S:
+            now_s = trio.current_time() - start_s
+            stalls.append(Window(now_s - late_s, now_s))
+
+    async with background(partial(sample_timers, record)):
+        start_s = trio.current_time()
+        run = await processes.run_scenario(KUBERNETES, scenario, seed=seed, directory=directory, repeat=repeat)
+    return run, stalls
 
 
 def _run_simulated(session: Session[_Figures], steps: Sequence[_Step]) -> None:
@@ -294,12 +331,12 @@ def _simulate(step: _Step) -> _Figures:
         return _without_result(step, str(error))
 
 
-def _run_last_step(session: Session[_Figures], topologies: Sequence[Topology]) -> None:
-    session.listener.step(session.done, session.total, _LAST_STEP)
+def _run_first_step(session: Session[_Figures], topologies: Sequence[Topology]) -> None:
+    session.listener.step(session.done, session.total, _FIRST_STEP)
     with process_pool(session.jobs) as pool:
         others = pool.map_async(_simulate_other, _OTHER_EXPERIMENTS)
         pairs = machine_pairs.simulate(topologies, pool)
-        session.record(0, _LAST_STEP, _Figures(pairs=pairs, other_runs=others.get()))
+        session.record(0, _FIRST_STEP, _Figures(pairs=pairs, other_runs=others.get()))
 
 
 def _simulate_other(name: str) -> FailureRun:

@@ -15,11 +15,10 @@ from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import BranchingSimulator
 from ha.history.comparison import MachinePairs, PairOutcome
 from ha.spec import Experiment, Fault, Scenario, Target, Topology, Workload
+from ha.spec.comparison import takeover_s
 from ha.spec.override import override_topology
 
 _KILL_S = 0.5
-_TAKEOVER_S = 1.5
-"""With `fast` timings. The slowest survivor is a load balancer that must notice a dead API server."""
 _OBSERVED_S = 1.0
 _LOAD = [
     Workload(type="register", clients=4, rate_per_s=20.0, keys=4),
@@ -56,7 +55,8 @@ def _simulated(topology: Topology) -> Topology:
 
 def _lose(task: tuple[Topology, tuple[str, str]]) -> PairOutcome:
     topology, pair = task
-    duration_s = _KILL_S + _TAKEOVER_S + _OBSERVED_S
+    wait_s = takeover_s(topology, "write")
+    duration_s = _KILL_S + wait_s + _OBSERVED_S
     experiment = Experiment(
         name="lose-pair",
         claim="None.",
@@ -67,7 +67,7 @@ def _lose(task: tuple[Topology, tuple[str, str]]) -> PairOutcome:
         faults=[Fault(fault="kill", target=Target(select=node), at_s=_KILL_S) for node in dict.fromkeys(pair)],
     )
     run = _simulator.run(Scenario(name="lose-pair", topology=topology, experiment=experiment), seed=1)
-    end_s = max(fault.injected_s for fault in run.result.faults) + _TAKEOVER_S + _OBSERVED_S
+    end_s = max(fault.injected_s for fault in run.result.faults) + wait_s + _OBSERVED_S
     works = dict.fromkeys(sorted({group_of(one) for one in run.operations}), False)
     for one in run.operations:
         is_late = one.invoked_s >= end_s - _OBSERVED_S and one.completed_s is not None and one.completed_s < end_s

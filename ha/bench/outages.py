@@ -3,11 +3,17 @@
 An outage that ends with its fault has two explanations: the cluster needed the repair, or its takeover was still under
 way. Only a fault that outlasts the takeover separates them. After a shorter fault, the outage is reported as a lower
 bound. So it is in an inconclusive run: a short round ends before the repair, and a busy machine delays the takeover.
+The same holds for a degradation.
+
+All nodes share one machine, whose faults are not the topology's. So a request is left out if it mostly waited for a
+stall of that machine. And if writes had recovered before the repair, the measurement ends there: a node that boots
+takes the processor from the others.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import inf
 from typing import TypeVar
 
 import msgspec
@@ -17,11 +23,12 @@ from ha.check.causes import in_force
 from ha.check.degradation import degradation
 from ha.check.redundancy import redundant_at_s
 from ha.check.summary import due_s, ended_s, group_of, is_failed
+from ha.experiment.settling import last_bad_s
 from ha.history import MemberSample, Operation, PhaseEvent
 from ha.history.comparison import FailureRun, GroupOutage
-from ha.history.result import DegradedWindow, FaultRecord, Run, Window
-from ha.spec import Scenario, Topology
-from ha.spec.comparison import takeover_s
+from ha.history.result import Degradation, DegradedWindow, FaultRecord, Run, Window
+from ha.spec import Fault, Scenario, Topology
+from ha.spec.comparison import POD_GROUPS, SettlingExperiment, slow_s, takeover_s
 from ha.spec.faults import INSTANT
 
 _W = TypeVar("_W", Window, DegradedWindow)
@@ -29,8 +36,10 @@ _DIGITS = 4
 """Times are rounded to 0.1 ms, which keeps the file of 200 rounds small."""
 
 
-def summarize(run: Run, scenario: Scenario, round_: int, directory: str = "") -> FailureRun:
-    """Return the figures of a full run."""
+def summarize(
+    run: Run, scenario: Scenario, round_: int, directory: str = "", stalls: Sequence[Window] = ()
+) -> FailureRun:
+    """Return the figures of a full run. `stalls`: when the machine did not run the clients."""
     result = run.result
     repaired_s = max(map(_undone_s, result.faults), default=0.0)
     redundant_s = redundant_at_s(run.events, repaired_s) if result.faults else None
@@ -51,8 +60,32 @@ def summarize(run: Run, scenario: Scenario, round_: int, directory: str = "") ->
         return figures
     start_s = next(one.at_s for one in run.events if isinstance(one, PhaseEvent) and one.phase == "faults")
     operations = [one for one in run.operations if one.invoked_s >= start_s]
-    load = Window(start_s, start_s + scenario.experiment.duration_s)
-    return with_outages(figures, scenario.topology, result.faults, operations, load)
+    load = Window(start_s, _measured_until_s(scenario, result.faults, operations, start_s))
+    operations = [one for one in operations if not _has_stalled(one, stalls, load.end_s)]
+    stalled_s = _covered_s(Window(min(fault.injected_s for fault in result.faults), load.end_s), stalls)
+    figures = msgspec.structs.replace(figures, stalled_s=round(stalled_s, _DIGITS))
+    return with_outages(figures, scenario.topology, result.faults, operations, load, scenario.experiment.faults)
+
+
+def _measured_until_s(
+    scenario: Scenario, faults: Sequence[FaultRecord], operations: Sequence[Operation], start_s: float
+) -> float:
+    if not isinstance(scenario.experiment, SettlingExperiment):
+        return start_s + scenario.experiment.duration_s
+    writes, limit_s = [one for one in operations if group_of(one) == "write"], scenario.experiment.settling.slow_s
+    repair_s = min((fault.undone_s for fault in faults if fault.undone_s is not None), default=None)
+    if repair_s is not None and last_bad_s(writes, repair_s, limit_s) < repair_s - limit_s:
+        return repair_s
+    return max((one.invoked_s for one in writes), default=start_s)
+
+
+def _covered_s(window: Window, others: Sequence[Window]) -> float:
+    return sum(max(0.0, min(window.end_s, one.end_s) - max(window.start_s, one.start_s)) for one in others)
+
+
+def _has_stalled(operation: Operation, stalls: Sequence[Window], end_s: float) -> bool:
+    wait = Window(due_s(operation), min(ended_s(operation), end_s))
+    return 2 * _covered_s(wait, stalls) > wait.length_s > 0
 
 
 def _hit_leader(run: Run, fault: FaultRecord) -> bool:
@@ -61,15 +94,25 @@ def _hit_leader(run: Run, fault: FaultRecord) -> bool:
 
 
 def with_outages(
-    run: FailureRun, topology: Topology, faults: Sequence[FaultRecord], operations: Sequence[Operation], load: Window
+    run: FailureRun,
+    topology: Topology,
+    faults: Sequence[FaultRecord],
+    operations: Sequence[Operation],
+    load: Window,
+    planned: Sequence[Fault] = (),
 ) -> FailureRun:
-    """Return the run with its faults, and the outages and degradations of each operation group."""
+    """Return the run with its faults, and the outages and degradations of each operation group.
+
+    `planned`: the schedule that the faults come from. It determines how long a takeover may take.
+    """
     # Use a fixed threshold. A short round consists mostly of the failure, which would raise an adaptive threshold.
     operations = [one for one in operations if one.invoked_s <= load.end_s]
     found = unavailability(operations, load.start_s, load.end_s, medians=0)
-    degraded = {} if run.is_short else degradation(operations, load.start_s, load.end_s)
+    limits_s = {group: slow_s(topology.timings) for group in found if group not in POD_GROUPS}
+    degraded = {} if run.is_short else degradation(operations, load.start_s, load.end_s, slow_s=limits_s)
     zero_s = min(fault.injected_s for fault in faults)
     held = [Window(one.injected_s, min(_undone_s(one), load.end_s)) for one in faults if one.fault not in INSTANT]
+    repaired_s = max((fault.end_s for fault in held), default=load.end_s)
     machines = sorted({node for fault in faults for node in fault.nodes})
     roles = topology.node_roles
     pods_lost = "worker" not in roles.values() or any(roles[node] == "worker" for node in machines)
@@ -79,7 +122,7 @@ def with_outages(
         for group, one in found.items()
     }
     # Every takeover and eviction needs writes. Without them, no other group can be waiting for one.
-    needs_repair = unfinished_s.get("write", 0.0) >= takeover_s(topology.timings, "write")
+    needs_repair = unfinished_s.get("write", 0.0) >= takeover_s(topology, "write", planned)
 
     def shifted(window: _W) -> _W:
         start_s, end_s = (round(at_s - zero_s, _DIGITS) for at_s in (window.start_s, window.end_s))
@@ -91,7 +134,7 @@ def with_outages(
     def outage(group: str) -> GroupOutage:
         windows = since_fault(found[group].windows)
         sent = [one for one in operations if group_of(one) == group and one.invoked_s >= zero_s]
-        needed_s = takeover_s(topology.timings, group, pods_lost=pods_lost)
+        needed_s = takeover_s(topology, group, planned, pods_lost=pods_lost)
         outlasts = unfinished_s[group] >= needed_s or (needs_repair and unfinished_s[group] > 0)
         until_repair = outlasts and run.verdict != "inconclusive"
         longest_s = max((window.length_s for window in windows), default=0.0)
@@ -99,7 +142,7 @@ def with_outages(
         at_least_s = longest_s if is_cut_off else unfinished_s[group]
         waits = (Window(due_s(one), ended_s(one)) for one in requests[group])
         unobserved_s = sum(one.end_s - max(0.0, one.start_s) for one in since_fault(found[group].unobserved))
-        return GroupOutage(
+        measured = GroupOutage(
             longest_s=round(longest_s, _DIGITS),
             until_repair=until_repair,
             sent=len(sent),
@@ -109,7 +152,19 @@ def with_outages(
             open_ended=found[group].open_ended,
             observed=not held or any(wait.overlaps(fault) for wait in waits for fault in held),
             unobserved_s=round(unobserved_s, _DIGITS),
-            degraded=since_fault(degraded[group].windows) if group in degraded else None,
+        )
+        if group not in degraded:
+            return measured
+        ongoing_s = _ongoing_s(degraded[group], held)
+        during = (one for one in sent if due_s(one) <= repaired_s)
+        bad = [last_bad_s([one], load.end_s, degraded[group].slow_s) > -inf for one in during]
+        needs_undo = ongoing_s >= needed_s and run.verdict != "inconclusive"
+        return msgspec.structs.replace(
+            measured,
+            degraded=since_fault(degraded[group].windows),
+            degraded_until_repair=needs_undo,
+            degraded_at_least_s=None if needs_undo else round(ongoing_s, _DIGITS) or None,
+            bad_share=round(sum(bad) / len(bad), _DIGITS) if bad else None,
         )
 
     return msgspec.structs.replace(
@@ -118,6 +173,17 @@ def with_outages(
         faults=[shifted(Window(fault.injected_s, _undone_s(fault))) for fault in faults],
         outages={group: outage(group) for group in found},
     )
+
+
+def _ongoing_s(found: Degradation, held: Sequence[Window]) -> float:
+    """Return how long a degradation had lasted when its fault ended, or 0 if it was over by then."""
+    lengths_s = (
+        fault.end_s - max(fault.start_s, window.start_s)
+        for fault in held
+        for window in found.windows
+        if window.start_s < (fault.start_s + fault.end_s) / 2 and window.end_s >= fault.end_s - found.slow_s
+    )
+    return max(lengths_s, default=0.0)
 
 
 def _undone_s(fault: FaultRecord) -> float:

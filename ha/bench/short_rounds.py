@@ -27,6 +27,7 @@ from ha.cluster.plan import PROGRAMS
 from ha.cluster.view import View
 from ha.experiment import worlds
 from ha.experiment.judge import fault_records
+from ha.experiment.settling import stages
 from ha.history import Event, FaultEvent, Operation
 from ha.history.comparison import FailureRun
 from ha.history.result import Window
@@ -133,7 +134,8 @@ class _LoadedCluster:
         start_s = trio.current_time()
         injector = Injector(self._cluster, self._view, random, emit=self._events.append, now_s=trio.current_time)
         planned = 0
-        for faults, duration_s in _stages(experiment):
+        duration_s = experiment.duration_s - min(fault.at_s for fault in experiment.faults)
+        for faults in stages(experiment.faults):
             if planned:
                 await self.wait_redundant()
             planned += sum(len(fault.occurrences_s(duration_s)) for fault in faults)
@@ -178,28 +180,9 @@ class _LoadedCluster:
         if errors or not faults:
             return run
         operations = [*self._operations, *self.load.outstanding]
-        return with_outages(run, self._cluster.plan.topology, faults, operations, Window(start_s, end_s))
-
-
-def _stages(experiment: Experiment) -> list[tuple[list[Fault], float]]:
-    """Split a schedule into stages. Return the faults of each, shifted to start at 0, and its time limit.
-
-    Each step of a rolling restart is a stage, so that it can begin as soon as the cluster is ready. Any other schedule
-    is a single stage.
-    """
-    starts_s = sorted({fault.at_s for fault in experiment.faults})
-    is_rolling = all(fault.fault in INSTANT and fault.every_s is None for fault in experiment.faults)
-    return [
-        (
-            [
-                msgspec.structs.replace(fault, at_s=fault.at_s - start_s)
-                for fault in experiment.faults
-                if fault.at_s == start_s or not is_rolling
-            ],
-            experiment.duration_s - start_s,
+        return with_outages(
+            run, self._cluster.plan.topology, faults, operations, Window(start_s, end_s), experiment.faults
         )
-        for start_s in (starts_s if is_rolling else starts_s[:1])
-    ]
 
 
 def _repair_s(faults: Sequence[Fault], duration_s: float) -> float:

@@ -28,6 +28,8 @@ from ha.spec.problems import Problems
 
 _BENCHMARK = "stacked-or-external"
 _QUICK_FAILURES = 4
+_REAL_ROUNDS = 3
+"""Of the real control plane. All are full, because short rounds miss the degradation that it shows."""
 
 
 def compare(arguments: argparse.Namespace) -> int:
@@ -42,12 +44,14 @@ def _with_options(spec: object, arguments: argparse.Namespace) -> Comparison:
     assert isinstance(spec, Comparison), f"{_BENCHMARK} is a comparison"
     world = arguments.world or spec.world
     shapes = {name: load_topology(name, world=world, **topology_options(arguments)) for name in arguments.topologies}
+    is_real = any(shape.control_plane.engine == "kubernetes" for shape in shapes.values())
     changed = msgspec.structs.replace(
         spec,
         topology_names=arguments.topologies,
         topologies=shapes,
         world=world,
-        rounds=arguments.rounds or (1 if arguments.quick else spec.rounds),
+        rounds=arguments.rounds or (1 if arguments.quick else _REAL_ROUNDS if is_real else spec.rounds),
+        full_rounds=None if is_real else spec.full_rounds,
         failures=spec.failures[:_QUICK_FAILURES] if arguments.quick else spec.failures,
     )
     problems = Problems("")

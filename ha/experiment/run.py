@@ -24,9 +24,11 @@ from ha.experiment import environment
 from ha.experiment.failures import unwrapped_errors
 from ha.experiment.liveness import wait_serving
 from ha.experiment.recording import Recording
+from ha.experiment.settling import Settler
 from ha.history import Operation
 from ha.history.result import ArrivalCounts, NodeRecord
 from ha.spec import Experiment, Scenario
+from ha.spec.comparison import SettlingExperiment
 from ha.spec.vocabulary import NetworkName
 from ha.system import NotReadyError, Running, System, bring_up
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
@@ -148,6 +150,7 @@ class _Run:
                 end_s, core_failed = await self._disturb(host, load)
                 load_s = record.now_s() - start_s
                 final_reads = []
+                record.phase("recovery")
                 if (not_recovered := await self._recover(host)) is None:
                     final_reads = await load.read_back()
                     await running.inspect(host, record.log, self._experiment, final_reads)
@@ -196,13 +199,15 @@ class _Run:
                 experiment=self._experiment,
             )
             self._begin_faults(run)
+            if isinstance(run.experiment, SettlingExperiment):
+                await Settler(run.experiment, injector, load, record, partial(self._recover, host)).run()
+                return record.now_s(), None
             faults, load_s = ([], inf) if run.is_steered else (run.experiment.faults, run.experiment.duration_s)
             await injector.run(faults, load_s=load_s, afterwards=heal_core)
         return end_s, core_failed
 
     async def _recover(self, host: Host) -> str | None:
         """Wait until the cluster is ready again. Returns what is missing if it is not."""
-        self._recording.phase("recovery")
         backoff_s = self._supervisor.backoff_max_s  # of a component that was killed repeatedly
         try:
             await self._running.wait_ready(host, timeout_s=self._running.ready_limit_s + backoff_s)

@@ -34,6 +34,12 @@ class GroupOutage(msgspec.Struct, frozen=True, kw_only=True):
     """The time from the first fault on in which no request was due."""
     degraded: list[DegradedWindow] | None = None
     """When a share of the requests failed or was slow. None: not measured, as in a short round."""
+    degraded_until_repair: bool = False
+    """A degradation lasted until the fault was undone, and longer than any takeover."""
+    degraded_at_least_s: float | None = None
+    """The fault ended during a degradation of this length, too early to show whether a repair is needed."""
+    bad_share: float | None = None
+    """Of the requests that were due until the last fault ended: those that failed or were slow. None: not measured."""
 
     @property
     def recovered(self) -> bool:
@@ -67,6 +73,8 @@ class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
     """The phases of recovery that ended. See `ha.check.recovery`."""
     redundant_s: float | None = None
     """From the return of the last machine until every component was healthy. None: not reached, or nothing returned."""
+    stalled_s: float = 0.0
+    """How long this machine stalled from the first fault on. Requests that mostly waited for it are left out."""
     took_s: float = 0.0
     """How long the run took on this machine."""
     directory: str = ""
@@ -175,6 +183,10 @@ class ComparisonResult(msgspec.Struct, frozen=True, kw_only=True):
     repair_s: float
     world: str
     engine: str
+    control_plane: str = "embedded"
+    load_balancer: str = "embedded"
+    behaviour: str = "hardened"
+    """Of the embedded programs. Files without it are from releases that had only this behaviour."""
     timings: str
     timings_s: dict[str, float]
     pace: float

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Annotated
+from collections.abc import Mapping, Sequence
+from typing import Annotated, ClassVar
 
 import msgspec
 from msgspec import Meta, field
@@ -11,20 +11,20 @@ from msgspec import Meta, field
 from ha.spec import rules
 from ha.spec.benchmarks import TIMINGS, Benchmark, below
 from ha.spec.expect import Expect
-from ha.spec.faults import INSTANT
-from ha.spec.model import Experiment, Scenario, Topology, Workload
+from ha.spec.faults import FAULT_KINDS, INSTANT, is_crash
+from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
 from ha.spec.override import fit_timings, override_topology, scale_times, without_tls
 from ha.spec.problems import Problems, Report, report_duplicates
 from ha.spec.timings import Timings, nearest_preset, time_factor
-from ha.spec.vocabulary import Engine, TimingsPreset, WorldName
+from ha.spec.vocabulary import Behaviour, Engine, TimingsPreset, WorldName
 from ha.spec.workloads import WORKLOADS, check_workload_fields
 
 _RATE_FACTORS = {"fast": 1.0, "upstream": 0.2}
 """By timings. Runs with upstream timings take ten times as long, but a tenth of the rate would miss short outages."""
 _SIMULATED_RATE_FACTOR_MAX = 0.5
 """Requests are a large part of the cost of a simulation."""
-_UNDISTURBED_S = {"real": 1.3, "sim": 0.5}
-"""How long the clients run before the first fault, with fast timings. Real processes are slow at first."""
+_WARM_UP_S = {("fast", "real"): 1.3, ("fast", "sim"): 0.5, ("upstream", "real"): 4.0, ("upstream", "sim"): 4.0}
+"""How long the clients run before the first fault. Real processes are slow at first."""
 _OBSERVE_S = 0.05
 """Interval at which the cluster is observed, with fast timings."""
 
@@ -32,6 +32,32 @@ _MARGIN = 1.05
 """An outage begins a little after its fault, so the fault must be longer than a takeover."""
 _ROLLOUT_S = 1.0
 """A rollout on a healthy cluster takes less."""
+_FAILED_CHECKS = 3
+"""After which kubeadm's load balancer removes a backend. Each may take an interval to time out."""
+_FAILED_PROBES = 8
+"""After which the kubelet restarts a static Pod of kubeadm."""
+_WATCH_KEEPALIVES = 1.5
+"""client-go drops a silent connection after 30 s + 15 s, which is this many times the keepalive of the etcd client."""
+POD_GROUPS = ("rollout", "replacement")
+"""The operation groups that need the controllers and the scheduler."""
+
+
+class Settling(msgspec.Struct, frozen=True, kw_only=True):
+    """When a fault ends. See `ha.experiment.settling`."""
+
+    slow_s: float
+    calm_s: float
+    hold_s_min: float
+    writes_s_max: float
+    hold_s_max: float
+    resume_s_max: float
+    """How long the load waits for writes after the repair."""
+
+
+class SettlingExperiment(Experiment, frozen=True, kw_only=True):
+    """An experiment whose faults last until their effect is known. No file contains one."""
+
+    settling: Settling
 
 
 class ComparedFailure(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -85,6 +111,14 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             "shorten a fault below the time of a takeover and a rollout.",
         ),
     ] = 1.0
+    until_settled: Annotated[
+        bool,
+        Meta(
+            description="Ignore how long the experiments hold their faults. A fault ends when the clients have "
+            "recovered, or when no timeout of the cluster is pending. Restarts proceed when the cluster is ready. "
+            "Experiments whose faults repeat, wait for a moment or end at different times run as written."
+        ),
+    ] = False
     full_rounds: Annotated[
         Annotated[int, Meta(ge=1)] | None,
         Meta(
@@ -97,6 +131,15 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Engine | None, Meta(description="What implements the store. Default: the engine of each topology.")
     ] = None
     timings: Annotated[TimingsPreset | None, Meta(description=TIMINGS)] = None
+    real: Annotated[
+        bool, Meta(description="As `--real`: the real Kubernetes, etcd and HAProxy, with upstream timings.")
+    ] = False
+    behaviour: Annotated[
+        Behaviour | None, Meta(description="How the embedded programs react. Default: that of each topology.")
+    ] = None
+
+    uses_tls: ClassVar[bool] = True
+    """`shapes` removes it, unless the control plane is real."""
 
     def references(self) -> Mapping[str, str]:
         return {f"of[{i}]": name for i, name in enumerate(self.topology_names)}
@@ -108,9 +151,17 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     @property
     def shapes(self) -> list[Topology]:
-        """The topologies in order, with the engine and the timings of the comparison."""
+        """The topologies in order, with the programs, timings and behaviour of the comparison."""
         return [
-            without_tls(override_topology(self.topologies[name], engine=self.engine, timings=self.timings))
+            without_tls(
+                override_topology(
+                    self.topologies[name],
+                    engine=self.engine,
+                    timings=self.timings,
+                    real=self.real,
+                    behaviour=self.behaviour,
+                )
+            )
             for name in self.topology_names
         ]
 
@@ -125,14 +176,19 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             msgspec.structs.replace(one, rate_per_s=None if one.pace_per_s is None else one.pace_per_s * rate_factor)
             for one in self.workloads
         ]
-        paced = _paced(fit_timings(experiment, shape), self.pace, _MARGIN * takeover_s(shape.timings, "rollout"))
+        fitted = fit_timings(experiment, shape)
+        settles = self.until_settled and _can_settle(fitted)
+        fault_s_min = _MARGIN * _controllers_s(shape, _api_s(shape, fitted.faults))
+        paced = fitted if settles else _paced(fitted, self.pace, fault_s_min)
         compared = msgspec.structs.replace(
-            _begin_faults_at(paced, _UNDISTURBED_S[self.world] * slower),
+            _begin_faults_at(paced, _WARM_UP_S[nearest_preset(shape.timings), self.world]),
             workloads=workloads,
             observe_s=_OBSERVE_S * slower,
             expect=Expect(),
             liveness=None,
         )
+        if settles:
+            compared = _settling(compared, shape)
         return Scenario(
             name=f"{experiment.name}-on-{shape.name}"[:63].rstrip("-"),
             topology=shape,
@@ -167,18 +223,73 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
                 report(f"of[{i}]", message, allowed="a topology with a control plane")
 
 
-def takeover_s(timings: Timings, group: str, *, pods_lost: bool = False) -> float:
-    """Return the time within which an operation group recovers by itself from a failure that the cluster survives.
+def slow_s(timings: Timings) -> float:
+    """Return the latency above which a comparison counts a request as slow. A busy machine causes less."""
+    return max(0.1, timings.etcd_election)
 
-    Only a longer outage shows that a repair is needed. `pods_lost`: the failure hit a node that runs Pods.
+
+def takeover_s(topology: Topology, group: str, faults: Sequence[Fault] = (), *, pods_lost: bool = False) -> float:
+    """Return the time within which an operation group recovers by itself from faults that the cluster survives.
+
+    Only a longer outage or degradation shows that a repair is needed. `pods_lost`: they hit a node that runs Pods.
     """
-    failover_s = 2 * (timings.etcd_election + timings.load_balancer_check)
-    api_s = failover_s + timings.store_request_timeout + timings.client_timeout
+    timings, api_s = topology.timings, _api_s(topology, faults)
     if group in ("write", "read", "cached-read"):
         return api_s
-    controllers_s = api_s + timings.lease_duration + 2 * timings.lease_retry_period + _ROLLOUT_S
+    watch_s = 0.0 if topology.is_hardened else _WATCH_KEEPALIVES * timings.etcd_keepalive
     eviction_s = timings.node_monitor_grace + timings.node_monitor_period + timings.pod_eviction_toleration
-    return controllers_s + (eviction_s if pods_lost else 0.0)
+    return _controllers_s(topology, max(api_s, watch_s)) + (eviction_s if pods_lost else 0.0)
+
+
+def _api_s(topology: Topology, faults: Sequence[Fault]) -> float:
+    """The load balancer and the etcd clients detect a failure at the same time, so the slower one counts."""
+    timings = topology.timings
+    if topology.is_hardened and topology.control_plane.engine == "embedded":
+        detection_s = timings.load_balancer_check + timings.store_request_timeout
+    else:
+        balancer_s = 2 * _FAILED_CHECKS * timings.load_balancer_check
+        detection_s = max([balancer_s, timings.etcd_keepalive_timeout, *(_unnoticed_s(timings, one) for one in faults)])
+    return detection_s + 2 * timings.etcd_election + timings.client_timeout
+
+
+def _unnoticed_s(timings: Timings, fault: Fault) -> float:
+    """Return the longest timer that may end the effect of a fault whose victim still acknowledges packets."""
+    if fault.fault == "pause" and fault.target.component is not None:
+        return _FAILED_PROBES * max(timings.probe_period, timings.probe_timeout) + timings.container_backoff
+    is_silent = fault.fault == "partition" and fault.source is None
+    if fault.fault == "pause" or (FAULT_KINDS[fault.fault].link and not is_silent):
+        return timings.etcd_keepalive + timings.etcd_keepalive_timeout
+    return 0.0
+
+
+def _controllers_s(topology: Topology, api_s: float) -> float:
+    return api_s + topology.timings.lease_duration + 2 * topology.timings.lease_retry_period + _ROLLOUT_S
+
+
+def _can_settle(experiment: Experiment) -> bool:
+    """Report whether the faults are a series of restarts, or all last until the same time."""
+    faults = experiment.faults
+    if not faults or any(one.every_s is not None or one.when is not None for one in faults):
+        return False
+    held = [one for one in faults if one.fault not in INSTANT and not is_crash(one)]
+    return len({experiment.duration_s if one.for_s is None else round(one.at_s + one.for_s, 6) for one in held}) <= 1
+
+
+def _settling(experiment: Experiment, topology: Topology) -> SettlingExperiment:
+    timings, api_s = topology.timings, _api_s(topology, experiment.faults)
+    rule = Settling(
+        slow_s=slow_s(timings),
+        calm_s=timings.client_timeout + 1.5 * timings.load_balancer_check,
+        hold_s_min=timings.lease_renew_deadline,  # a leader that cannot renew its Lease has stopped by then
+        writes_s_max=api_s + timings.client_timeout,  # a disturbance begins a little after its fault
+        hold_s_max=_controllers_s(topology, api_s),
+        resume_s_max=timings.node_monitor_grace + timings.container_backoff,
+    )
+    fields = msgspec.structs.asdict(experiment) | {
+        "faults": [msgspec.structs.replace(one, for_s=None) for one in experiment.faults],
+        "duration_s": max(one.at_s for one in experiment.faults) + rule.hold_s_max,
+    }
+    return SettlingExperiment(**fields, settling=rule)
 
 
 def _paced(experiment: Experiment, pace: float, fault_s_min: float) -> Experiment:

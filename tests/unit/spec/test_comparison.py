@@ -27,5 +27,5 @@ def test_pace_leaves_time_for_a_takeover_and_a_rollout(timings: str) -> None:
     scenario = spec.scenario(spec.shapes[1], failure)
     (fault,) = scenario.experiment.faults
     assert fault.for_s is not None
-    assert fault.for_s >= takeover_s(scenario.topology.timings, "rollout")
+    assert fault.for_s >= takeover_s(scenario.topology, "write")
     assert scenario.experiment.duration_s > fault.at_s + fault.for_s
