@@ -1,4 +1,4 @@
-"""The JSON gateway of etcd's v3 API over HTTP/1.1: routes, errors, health, version and metrics.
+"""The JSON gateway of etcd's v3 API over HTTP/1.1: routes, errors, version and metrics.
 
 Paths, bodies, statuses and messages are those of etcd 3.5 (its gRPC-gateway), so one client serves both. There is one
 extension: ``/v3/maintenance/hash`` is HashKV, which compares members at one revision, and also returns
@@ -9,10 +9,12 @@ to the leader's client URL. A forwarded request is never forwarded again.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from math import inf
 from typing import TypeAlias, TypeVar
 
 import msgspec
 import orjson
+import trio
 
 from ha.etcd.api import (
     CompactionRequest,
@@ -32,7 +34,8 @@ from ha.etcd.api import (
     WatchRequest,
     WatchResult,
 )
-from ha.etcd.errors import INVALID_ARGUMENT, NO_LEADER, EtcdError
+from ha.etcd.errors import INVALID_ARGUMENT, NO_LEADER, TIMEOUT, EtcdError
+from ha.etcd.health import health_routes
 from ha.etcd.machine import EtcdMachine
 from ha.etcd.service import EtcdService
 from ha.etcd.watch import WatchHub
@@ -53,6 +56,8 @@ from ha.world import Host
 ETCD_VERSION = "3.5.16"
 """The etcd version whose API this gateway implements. Before 3.5.13, an API server turns off its streaming lists."""
 _FORWARDED = "ha-forwarded"
+_FORWARD_RETRY_S = 0.05
+"""Pause before a lease request is forwarded again, as in etcd's ``LeaseRenew``."""
 _READS = ("GET", "HEAD")
 _TEXT = "text/plain; charset=utf-8"
 
@@ -106,8 +111,7 @@ class Gateway:
         for prefix in ("/v3/lease", "/v3/kv/lease"):
             self._posts |= {f"{prefix}/{name}": route for name, route in leases.items()}
         self._gets: dict[str, _Route] = {
-            "/health": self._health,
-            "/healthz": self._health,
+            **health_routes(service),
             "/version": self._version,
             "/metrics": self._metrics,
             "/debug/digests": self._digests,
@@ -121,6 +125,8 @@ class Gateway:
                 return Response(405, b"Method Not Allowed\n", _TEXT)
             return Response(404, b"Not Found\n" if path.startswith("/v3/") else b"404 page not found\n", _TEXT)
         try:
+            if method == "POST" and path != "/v3/watch" and _requires_leader(request):
+                self._service.require_leader()
             return await route(request)
         except EtcdError as error:
             return Response(*encode_error(error.code, error.message))
@@ -142,8 +148,7 @@ class Gateway:
 
     async def _watch(self, request: Request) -> StreamingResponse:
         requests = [decode(WatchRequest, value) for value in split_values(request.body)]
-        require_leader = request.headers.get("grpc-metadata-hasleader") == "true"
-        stream = self.watch_stream(requests, more_requests=False, require_leader=require_leader)
+        stream = self.watch_stream(requests, more_requests=False, require_leader=_requires_leader(request))
 
         async def source(send: Send) -> None:
             async def send_result(result: WatchResult) -> None:
@@ -201,21 +206,25 @@ class Gateway:
 
     async def _forward_to_leader(self, request: Request) -> Response | None:
         """Forward a request to the leader and return its response, or None if this member must handle it."""
+        with trio.move_on_after(inf if self._service.is_hardened else self._timing.request_timeout_s):
+            while True:
+                try:
+                    return await self._forward_once(request)
+                except HttpError:
+                    if self._service.is_hardened:
+                        return Response(*encode_error(NO_LEADER.code, NO_LEADER.message))
+                    await trio.sleep(_FORWARD_RETRY_S)
+        return Response(*encode_error(TIMEOUT.code, TIMEOUT.message))
+
+    async def _forward_once(self, request: Request) -> Response | None:
         if self._service.status.leader is None:
             await self._service.barrier()  # returns after the election
         client = self._peers.get(self._service.status.leader or "")
         if client is None or _FORWARDED in request.headers:
             return None
-        try:
-            response = await client.request(
-                "POST",
-                request.path,
-                body=request.body,
-                headers={_FORWARDED: "1"},
-                timeout_s=self._timing.request_timeout_s,
-            )
-        except HttpError:
-            return Response(*encode_error(NO_LEADER.code, NO_LEADER.message))
+        response = await client.request(
+            "POST", request.path, body=request.body, headers={_FORWARDED: "1"}, timeout_s=self._timing.request_timeout_s
+        )
         return Response(response.status, response.body, response.content_type)
 
     # Cluster and maintenance
@@ -248,18 +257,6 @@ class Gateway:
         ]
         return Response(200, self.encoder.other(0, self._term, {"members": members}))
 
-    async def _health(self, request: Request) -> Response:
-        reason = ""
-        if self._service.status.leader is None:
-            reason = "RAFT NO LEADER"
-        elif request.query.get("serializable") != "true":
-            try:
-                await self._service.barrier()
-            except EtcdError as error:
-                reason = f"QGET ERROR:{error.message}"
-        body = {"health": "false" if reason else "true", "reason": reason}
-        return Response(503 if reason else 200, orjson.dumps(body), _TEXT)
-
     async def _version(self, _request: Request) -> Response:
         return Response(200, orjson.dumps({"etcdserver": ETCD_VERSION, "etcdcluster": ETCD_VERSION}))
 
@@ -280,6 +277,10 @@ class Gateway:
             metrics.counter("etcd_network_peer_sent_bytes_total", peer.sent_bytes, To=member)
             metrics.counter("etcd_network_peer_received_bytes_total", peer.received_bytes, From=member)
         return metrics.response()
+
+
+def _requires_leader(request: Request) -> bool:
+    return request.headers.get("grpc-metadata-hasleader") == "true"
 
 
 def _add_server_metrics(metrics: Metrics, service: EtcdService) -> None:

@@ -26,7 +26,7 @@ from ha.etcd.rpc import Rpc
 from ha.etcd.service import EtcdService, Reads
 from ha.etcd.watch import WatchHub
 from ha.etcd.wire import Encoder
-from ha.raft import ENGINES, MAX_COMMAND_BYTES, Engine, JournalCorruptError
+from ha.raft import ENGINES, MAX_COMMAND_BYTES, Engine, JournalCorruptError, Replica
 from ha.world import Address, Credentials, Host, url, with_tls
 
 _MESSAGE_BYTES = MAX_COMMAND_BYTES + (512 << 10)
@@ -54,6 +54,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """Period of progress notifications of a watch without events."""
     request_timeout_s: float | None = None
     """How long a request may wait for consensus. None: 5 s and two election timeouts, as in etcd."""
+    is_hardened: bool = True
+    """False: react to failures as etcd 3.5 does (`ha.raft.replica`). Only for the engine ``pysyncobj``."""
 
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -73,6 +75,7 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
         lease_ttl_min_s=ceil(1.5 * timing.election_s),
         request_timeout_s=timing.request_timeout_s,
         reads=config.reads,
+        is_hardened=config.is_hardened,
     )
     gateway = _gateway(host, config, service, WatchHub(machine), timing)
     async with trio.open_nursery() as nursery:
@@ -92,7 +95,10 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
 
 def _engine(host: Host, config: Config, machine: EtcdMachine, timing: Timing) -> Engine:
     peers = {name: Address.parse(address) for name, address in config.members.items()}
-    return ENGINES[config.engine](
+    if not config.is_hardened and ENGINES[config.engine] is not Replica:
+        raise ValueError(f"the engine {config.engine} cannot behave as etcd: use pysyncobj")
+    engine = ENGINES[config.engine] if config.is_hardened else partial(Replica, is_hardened=False)
+    return engine(
         host,
         name=config.name,
         peers=peers,

@@ -40,7 +40,7 @@ from ha.etcd.api import (
     WatchResult,
 )
 from ha.etcd.backup import encode_backup
-from ha.etcd.errors import INTERNAL, NO_LEADER, UNIMPLEMENTED, EtcdError, make_error
+from ha.etcd.errors import INTERNAL, UNIMPLEMENTED, EtcdError
 from ha.etcd.gateway import Gateway
 from ha.etcd.messages import MESSAGES
 from ha.etcd.responses import (
@@ -87,7 +87,7 @@ _UNSUPPORTED = {
     "Cluster/MemberRemove": "members cannot be removed: the topology defines them",
     "Cluster/MemberUpdate": "members cannot be updated: the topology defines them",
     "Cluster/MemberPromote": "members cannot be promoted: a new member is promoted when it has caught up",
-    "Maintenance/MoveLeader": "the leader cannot be moved: this Raft has no leadership transfer; "
+    "Maintenance/MoveLeader": "the leader cannot be moved on request; "
     "`ha chaos restart etcd-leader` causes an election",
     "Maintenance/Downgrade": "the version cannot be changed",
 }
@@ -137,8 +137,8 @@ class Rpc:
     def _request(self, kind: type[_RequestT], call: grpc.Call, message: bytes | None) -> _RequestT:
         if message is None:
             raise grpc.StatusError(INTERNAL, "grpc: request without a message")
-        if _requires_leader(call) and self._service.leaderless_s() > 0:
-            raise make_error(NO_LEADER.code, NO_LEADER.message)
+        if _requires_leader(call):
+            self._service.require_leader()
         return _decode(kind, message)
 
     def _requests(self, kind: type[_RequestT], calls: list[grpc.Call]) -> dict[grpc.Call, _RequestT]:
@@ -218,7 +218,7 @@ class Rpc:
 
     async def _lease_keep_alive(self, call: grpc.Call) -> None:
         while (message := await call.receive()) is not None:
-            request = _decode(LeaseKeepAliveRequest, message)
+            request = self._request(LeaseKeepAliveRequest, call, message)
             line = await self._ask_gateway("/v3/lease/keepalive", request, KeepAliveLine)
             await call.send(MESSAGES.encode(line.result))
 

@@ -4,15 +4,16 @@ Reads are linearizable through a read barrier unless the request is serializable
 are validated before they are proposed, so the log holds only well-formed ones. A request that is not decided within
 `request_timeout_s` fails as in etcd, with an unknown outcome.
 
-Errors are raised as `EtcdError`. A member without a leader first waits for the election. After two election timeouts it
-rejects requests immediately, with a definite error, so that the client can try a member on the other side of the
+Errors are raised as `EtcdError`. As in etcd, a request to a member without a leader waits for one until it times out,
+unless the client requires a leader (`require_leader`). A hardened member waits for two election timeouts. Then it
+rejects all requests immediately, with a definite error, so that the client can try a member on the other side of the
 partition.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from math import inf
+from math import floor, inf
 from typing import Literal, TypeAlias, TypeVar, cast
 
 import trio
@@ -57,6 +58,9 @@ from ha.world import Random
 Reads: TypeAlias = Literal["engine", "log"]
 """How a read becomes linearizable: by the engine's read barrier, or by a command in the log, as in etcd 2."""
 
+LEADERLESS_ELECTIONS = 3
+"""Election timeouts without a leader after which a stream that requires one ends (etcd's ``maxNoLeaderCnt``)."""
+
 _ResultT = TypeVar("_ResultT", bound=CommandResult)
 
 
@@ -73,7 +77,9 @@ class EtcdService:
         lease_ttl_min_s: int,
         request_timeout_s: float,
         reads: Reads = "engine",
+        is_hardened: bool = True,
     ) -> None:
+        self.is_hardened = is_hardened
         self.machine = machine
         self.lessor = Lessor(machine, clock=trio.current_time, changed=self._wake)
         self.leader_changes = 0
@@ -87,6 +93,8 @@ class EtcdService:
         self._reads = reads
         self._last_leader: str | None = None
         self._leaderless_since_s = -inf
+        self._started_s = 0.0
+        self._expiry = trio.CancelScope()
         self._woken = trio.Event()
         self._promotion = trio.lowlevel.ParkingLot()
 
@@ -124,6 +132,21 @@ class EtcdService:
             return 0.0
         return trio.current_time() - self._leaderless_since_s
 
+    def require_leader(self) -> None:
+        """Reject a request with the metadata ``hasleader`` if this member knows no leader."""
+        if not self._replica.knows_leader:
+            raise _error(NO_LEADER)
+
+    def streams_end_at_s(self) -> float:
+        """Return when streams that require a leader end, unless one is elected.
+
+        etcd looks for its leader once per election timeout, and ends them at the third miss (``monitorLeader``).
+        """
+        if self._replica.knows_leader or self._last_leader is not None:
+            return inf
+        checks = floor((self._leaderless_since_s - self._started_s) / self._election_s)
+        return self._started_s + (checks + LEADERLESS_ELECTIONS) * self._election_s
+
     # Keys
 
     async def range(self, request: RangeRequest) -> RangeResult:
@@ -139,7 +162,7 @@ class EtcdService:
 
     async def put_all(self, requests: Sequence[PutRequest]) -> list[PutResult | GrpcStatus]:
         """Execute independent puts concurrently. Return the result or the error of each."""
-        self._require_leader()
+        self._reject_if_leaderless()
         invalid = [transactions.check_put(request) for request in requests]
         commands = [encode(request) for request, error in zip(requests, invalid, strict=True) if error is None]
         self.proposals_pending += len(commands)
@@ -220,7 +243,7 @@ class EtcdService:
 
     async def barrier(self) -> None:
         """Wait until this member has applied everything acknowledged before the call."""
-        self._require_leader()
+        self._reject_if_leaderless()
         try:
             if self._reads == "log":
                 await self._replica.propose(EMPTY)
@@ -230,7 +253,7 @@ class EtcdService:
             raise _error(_status_of(error)) from error
 
     async def _propose(self, request: Request) -> CommandResult:
-        self._require_leader()
+        self._reject_if_leaderless()
         self.proposals_pending += 1
         try:
             return cast(CommandResult, await self._replica.propose(encode(request)))
@@ -240,14 +263,15 @@ class EtcdService:
         finally:
             self.proposals_pending -= 1
 
-    def _require_leader(self) -> None:
-        if self.leaderless_s() > 2 * self._election_s:
+    def _reject_if_leaderless(self) -> None:
+        if self.is_hardened and self.leaderless_s() > 2 * self._election_s:
             raise _error(NO_LEADER)
 
     # Leadership and lease expiry
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Follow the leadership, and expire leases while leading, until cancelled."""
+        self._started_s = trio.current_time()
         self._observe(self.status)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._follow_leadership)
@@ -269,6 +293,8 @@ class EtcdService:
         self._last_leader = status.leader
         if self.lessor.term is not None and not self._is_leader_in(self.lessor.term):
             self.lessor.demote()
+        if not self.is_hardened:
+            self._expiry.cancel()  # a proposal of an earlier term may be lost, and must not delay those of this term
         self._wake()
 
     def _is_leader_in(self, term: int) -> bool:
@@ -279,8 +305,12 @@ class EtcdService:
         failed: list[int] = []
         while True:
             term = self.status.term
-            promoted = self.lessor.term == term or not self._is_leader_in(term) or await self._promote_lessor(term)
-            failed = [lease for lease in (*failed, *self.lessor.expire()) if not await self._expire(lease)]
+            with trio.CancelScope() as self._expiry:
+                promoted = self.lessor.term == term or not self._is_leader_in(term) or await self._promote_lessor(term)
+                failed += self.lessor.expire()
+                failed = [lease for lease in failed if not await self._expire(lease)]
+            if self._expiry.cancelled_caught:
+                continue
             retry_at_s = inf if promoted and not failed else trio.current_time() + self._election_s
             with trio.move_on_at(min(retry_at_s, self.lessor.next_expiry_s)):
                 await self._woken.wait()

@@ -22,15 +22,13 @@ import trio
 
 from ha.etcd.api import WatchBatch, WatchCreateRequest, WatchEvent, WatchRequest, WatchResult
 from ha.etcd.errors import NO_LEADER, make_error
-from ha.etcd.service import EtcdService
+from ha.etcd.service import LEADERLESS_ELECTIONS, EtcdService
 from ha.etcd.watch import Compacted, Watcher, WatchHub
 
 Send: TypeAlias = Callable[[WatchResult], Awaitable[None]]
 
 FRAGMENT_BYTES = 2 << 20
 """A batch of this size is split, if the client has asked for fragments."""
-_LEADERLESS_ELECTIONS = 3
-"""Election timeouts without a leader after which a stream with ``hasleader`` ends, as in etcd."""
 
 
 class WatchStream:
@@ -68,11 +66,13 @@ class WatchStream:
     async def run(self, send: Send) -> None:
         """Raises EtcdError if the stream requires a leader and there is none."""
         try:
-            self._check_leader(patience_s=0.0)
+            if self._require_leader:
+                self._service.require_leader()
             await self._handle_requests(send)
             while self._watchers or self._more_requests:
                 await self._deliver(send)
-                self._check_leader(patience_s=_LEADERLESS_ELECTIONS * self._leader_check_s)
+                if self._require_leader and self._has_lost_leader():
+                    raise make_error(NO_LEADER.code, NO_LEADER.message)
                 with trio.move_on_at(self._next_deadline_s()):
                     await self._woken.wait()
                 self._woken = trio.Event()
@@ -148,11 +148,14 @@ class WatchStream:
         ]
         if self._require_leader:
             deadlines_s.append(trio.current_time() + self._leader_check_s)
+            if not self._service.is_hardened:
+                deadlines_s.append(self._service.streams_end_at_s())
         return min(deadlines_s, default=inf)
 
-    def _check_leader(self, *, patience_s: float) -> None:
-        if self._require_leader and self._service.leaderless_s() > patience_s:
-            raise make_error(NO_LEADER.code, NO_LEADER.message)
+    def _has_lost_leader(self) -> bool:
+        if self._service.is_hardened:
+            return self._service.leaderless_s() > LEADERLESS_ELECTIONS * self._leader_check_s
+        return trio.current_time() >= self._service.streams_end_at_s()
 
     def _remove(self, watch_id: int) -> None:
         self._hub.remove(self._watchers.pop(watch_id))

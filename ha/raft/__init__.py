@@ -5,6 +5,7 @@ Read in this order:
 * `interface`: what callers use. `ENGINES` below has the two engines.
 * `replica`: the driver, which connects everything below.
 * `core`: consensus (roles, votes, elections, commit rule), sans-IO, with the list of PySyncObj's bugs and their fixes.
+* `ticking`: the same core with etcd's timers and leadership transfer, for ``behaviour: upstream``.
 * `replication`: the leader's half of it. `membership`: founding a cluster, and replacing a disk.
 * `adapter`: the only file that knows PySyncObj's private names.
 * `journal`, `records`: what is durable, and its format on disk. `snapshots`, `state`: the replicated state.

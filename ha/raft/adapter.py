@@ -151,6 +151,8 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
     """PySyncObj's state and transitions under plain names, and the hooks that `ha.raft.core` implements."""
 
     _SyncObj__raftLeader: Peer | None
+    checks_quorum_continuously = True
+    """False: PySyncObj never deposes a leader that lost its majority. The subclass calls `step_down`."""
 
     def __init__(
         self,
@@ -193,7 +195,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
             appendEntriesPeriod=heartbeat_s,
             raftMinTimeout=election_s,
             raftMaxTimeout=2 * election_s,
-            leaderFallbackTimeout=election_s,
+            leaderFallbackTimeout=election_s if self.checks_quorum_continuously else math.inf,
             connectionTimeout=max(3.5, 2 * election_s),
             dynamicMembershipChange=False,
             onStateChanged=lambda before, _after: self.on_role_changed(ROLES[before]),
@@ -273,6 +275,11 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
             self.set_election_deadline(self.now + self.draw_election_timeout())  # nothing else changes
             return
         self._SyncObj__onMessageReceived(peer, {"type": "append_entries", "term": term, "commit_index": 0})
+
+    def step_down(self) -> None:
+        """Stop leading, and stay in this term."""
+        self._SyncObj__setState(_State.FOLLOWER)
+        self.forget_leader()
 
     def grant_vote(self, candidate: str, request: RequestVote) -> None:
         """Vote for a candidate if the rules of the paper allow it (5.2, 5.4.1)."""

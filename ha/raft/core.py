@@ -27,7 +27,7 @@ log at the *end* of a tick, after the commit rule, so this member counts an entr
 
 There is also a shortcut. When the leader's process closes its connections, its followers campaign at once instead of
 waiting for the election timeout (`peer_died`). Pre-vote makes a false alarm harmless: a living leader and the followers
-that hear it refuse.
+that hear it refuse. etcd has no such shortcut: `ha.raft.ticking` replaces it, and the timers, by etcd's.
 
 **What stock PySyncObj gets wrong**, and the fix. Each number names the tests in
 ``tests/unit/raft/test_safety_fixes.py`` that reproduce the bug on the stock class:

@@ -37,12 +37,20 @@ class PreVoteGranted(_Message, frozen=True, tag="pre_vote_granted"):
     round: int
 
 
-class RequestVote(_Message, frozen=True, tag="request_vote"):
+class RequestVote(_Message, frozen=True, tag="request_vote", omit_defaults=True):
     """RequestVote RPC (paper, figure 2)."""
 
     term: int
     last_index: int
     last_term: int
+    is_transfer: bool = False
+    """The leader told the sender to campaign, so members vote although they have a leader."""
+
+
+class TimeoutNow(_Message, frozen=True, tag="timeout_now"):
+    """The leader of this term tells its successor to campaign (thesis 3.10, `ha.raft.ticking`)."""
+
+    term: int
 
 
 class Vote(_Message, frozen=True, tag="vote"):
@@ -156,6 +164,7 @@ RaftMessage: TypeAlias = (
     PreVote
     | PreVoteGranted
     | RequestVote
+    | TimeoutNow
     | Vote
     | HigherTerm
     | Append

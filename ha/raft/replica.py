@@ -22,23 +22,28 @@ applied it. Barriers that arrive in the same turn share a request.
 Without a leader, both wait for two election timeouts and then raise NoLeaderError: nothing was proposed. Once there
 was a leader, they wait until their caller gives up, over any number of elections. Only the caller knows how long the
 result is useful.
+
+**Unless `is_hardened`**, a member reacts as etcd 3.5 does. Its core is `ha.raft.ticking`. It sends a proposal once: if
+the leader is lost with it, the caller waits for its timeout. Without a leader, callers also wait for their timeout,
+and get RequestTimeoutError. A leader that is cancelled first passes its leadership on.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from math import inf
 
 import trio
 
 from ha.raft.core import RaftCore, Timing
-from ha.raft.errors import NoLeaderError, OverloadedError, RaftError, TooLargeError
+from ha.raft.errors import NoLeaderError, OverloadedError, RaftError, RequestTimeoutError, TooLargeError
 from ha.raft.interface import MAX_COMMAND_BYTES, Engine, StateMachine, Status
 from ha.raft.journal import Journal
 from ha.raft.messages import Forward, Message, ReadRequest, ReadResponse, SnapshotChunk
 from ha.raft.sessions import Proposals
+from ha.raft.ticking import TickingCore
 from ha.raft.transport import PeerEvent, PeerTiming, PeerTransport
 from ha.raft.waiting import Alarm, Pending, Timeouts
 from ha.world import Address, Credentials, Host
@@ -47,6 +52,19 @@ MAX_PENDING = 20_000
 MAX_INBOX = 4096
 FORWARD_BYTES = 1 << 20
 _ID_BITS = 62
+
+
+def _peer_timing(heartbeat_s: float, election_s: float, *, is_hardened: bool) -> PeerTiming:
+    """Return the periods of the connections. They shrink with a short election timeout, down to a floor."""
+    if is_hardened:
+        dial_s, dead_s, backoff_s = election_s, 3 * election_s, election_s / 2
+    else:  # rafthttp: peerDialTimeout, ConnReadTimeout, DialRetryFrequency
+        second = min(1.0, election_s)
+        dial_s, dead_s, backoff_s = second + election_s, 5 * second, second / 10
+    dead_s = max(1.0, dead_s)
+    return PeerTiming(
+        dial_s=max(0.25, dial_s), ping_s=dead_s / 3, dead_s=dead_s, backoff_s=max(0.1, backoff_s), flush_s=heartbeat_s
+    )
 
 
 class Replica(Engine):
@@ -67,8 +85,10 @@ class Replica(Engine):
         peer_port: int = 2380,
         snapshot_every: int = 10_000,
         request_timeout_s: float = inf,
+        is_hardened: bool = True,
     ) -> None:
         super().__init__(host, name, peers, heartbeat_s, election_s)
+        self._is_hardened = is_hardened
         self._peers = peers
         self._timing = Timing(heartbeat_s, election_s, snapshot_every)
         self._path = f"{directory}/journal"
@@ -85,14 +105,7 @@ class Replica(Engine):
         self._last_read_request = 0
         self._confirmed_reads: list[tuple[int, list[Pending]]] = []
         """Read indexes that are not applied yet, with their reads."""
-        dead_s = max(1.0, 3 * election_s)
-        timing = PeerTiming(
-            dial_s=max(0.25, election_s),
-            ping_s=dead_s / 3,
-            dead_s=dead_s,
-            backoff_s=max(0.1, election_s / 2),
-            flush_s=heartbeat_s,
-        )
+        timing = _peer_timing(heartbeat_s, election_s, is_hardened=is_hardened)
         self._transport = PeerTransport(
             host, name=name, peers=peers, port=peer_port, token=cluster_token, timing=timing, handler=self, tls=tls
         )
@@ -142,6 +155,16 @@ class Replica(Engine):
         self._alarm.ring()
         await self._timeouts.wait(call)
 
+    async def _wait_leader(self) -> None:
+        if self._is_hardened:
+            await super()._wait_leader()
+        elif not self.knows_leader:
+            with trio.move_on_at(self._timeouts.deadline()):
+                while not self.knows_leader:
+                    await self._leadership_changed.wait()
+                return
+            raise RequestTimeoutError("request timed out")
+
     @property
     def status(self) -> Status:
         (leader, term, role), core = self._leadership, self._core
@@ -171,7 +194,7 @@ class Replica(Engine):
         try:
             # Random: responses to requests from before a restart may still arrive.
             self._last_read_request = self._host.random.getrandbits(_ID_BITS)
-            core = self._core = RaftCore(
+            core = self._core = (RaftCore if self._is_hardened else TickingCore)(
                 self._name,
                 [peer for peer in self._peers if peer != self._name],
                 journal=journal,
@@ -183,7 +206,7 @@ class Replica(Engine):
             if not core.is_learner:
                 self._proposals.incarnation = journal.incarnation
             self._set_leadership(core.leader, core.term, core.role)
-            async with trio.open_nursery() as nursery:
+            async with self._open_nursery(core) as nursery:
                 nursery.start_soon(self._alarm.run)
                 nursery.start_soon(self._timeouts.run)
                 nursery.start_soon(self._rewrite_when_compacted, journal)
@@ -193,6 +216,36 @@ class Replica(Engine):
         finally:
             journal.close()
             self._close()
+
+    @asynccontextmanager
+    async def _open_nursery(self, core: RaftCore) -> AsyncIterator[trio.Nursery]:
+        """Open the nursery of all tasks. With etcd's core, it outlives a cancellation until another member leads."""
+        async with trio.open_nursery() as outer:
+            if not isinstance(core, TickingCore):
+                yield outer
+                return
+            try:
+                async with trio.open_nursery() as nursery:
+                    nursery.cancel_scope.shield = True
+                    outer.start_soon(self._transfer_when_cancelled, core, nursery.cancel_scope)
+                    yield nursery
+            except* (OSError, trio.ClosedResourceError) as errors:
+                if trio.current_effective_deadline() != -inf:
+                    raise
+                # A simulation kills a process by taking its sockets and its disk away, and then cancels it.
+                self._host.log("failed while stopping", error=repr(errors))
+
+    async def _transfer_when_cancelled(self, core: TickingCore, tasks: trio.CancelScope) -> None:
+        try:
+            await trio.sleep_forever()
+        finally:
+            core.transfer_leadership()
+            self._alarm.ring()
+            with trio.move_on_after(self._timing.election_s) as limit:  # etcd's Raft then aborts the transfer
+                limit.shield = True
+                while core.is_transferring and not tasks.cancel_called:
+                    await trio.sleep(self._timing.heartbeat_s)
+            tasks.shield = False
 
     def _close(self) -> None:
         """Fail all callers."""
@@ -253,7 +306,10 @@ class Replica(Engine):
             self._on_read_index(token, index)
         if self._confirmed_reads:
             self._finish_reads(core.applied_index)
+        before = self._leadership[0]
         if self._set_leadership(core.leader, core.term, core.role):
+            if not self._is_hardened and before is not None and not self._can_reach(before):
+                self._proposals.take_unsent()  # etcd has sent them to the lost leader
             self._resend()
 
     def _handle(self, core: RaftCore, peer: str, message: Message | PeerEvent) -> None:
@@ -263,6 +319,8 @@ class Replica(Engine):
             if core.is_leader:
                 for request in message.requests:
                     core.propose(request)
+            elif not self._is_hardened and core.leader is not None:
+                self._transport.send(core.leader, message)
         elif isinstance(message, ReadRequest):
             core.read_index((peer, message.id))
         elif isinstance(message, ReadResponse):
@@ -288,7 +346,7 @@ class Replica(Engine):
     def _send_proposals(self, core: RaftCore) -> None:
         """Pass new proposals to the leader."""
         leader = core.leader
-        if leader is None:
+        if leader is None or not (self._is_hardened or self._can_reach(leader)):
             return
         requests = self._proposals.take_unsent()
         if leader == self._name:
@@ -296,6 +354,9 @@ class Replica(Engine):
                 core.propose(request)
         else:
             self._forward(leader, requests)
+
+    def _can_reach(self, member: str) -> bool:
+        return member == self._name or self._transport.is_connected(member)
 
     def _forward(self, leader: str, requests: list[bytes]) -> None:
         batch: list[bytes] = []
@@ -310,8 +371,8 @@ class Replica(Engine):
             self._transport.send(leader, Forward(batch))
 
     def _resend(self) -> None:
-        """Send all pending proposals and read requests again, because the leader may not have them."""
-        has_proposals = self._proposals.resend()
+        """Send read requests again, because the leader may not have them. If hardened, also all pending proposals."""
+        has_proposals = self._proposals.resend() if self._is_hardened else self._proposals.has_unsent
         self._resend_reads()
         if has_proposals:
             self._alarm.ring()
@@ -320,6 +381,7 @@ class Replica(Engine):
         """Begin a session as a new member. No pending proposal was applied before, so send them all again."""
         core.journal.set_incarnation(self._proposals.start_session(core.journal.incarnation))
         self._host.log("became a member", disk=core.journal.disk_id, founded=bool(core.journal.founders))
+        self._proposals.resend()
         self._resend()
 
     # -- reads ---------------------------------------------------------------------------------------------

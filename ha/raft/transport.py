@@ -172,6 +172,9 @@ class PeerTransport:
         """The number of peers that can be sent messages."""
         return sum(sender.stream is not None for sender in self._senders.values())
 
+    def is_connected(self, peer: str) -> bool:
+        return self._senders[peer].stream is not None
+
     def send(self, peer: str, message: Message) -> None:
         """Queue a message for the next `flush`. Drop it if the peer is not connected."""
         sender = self._senders[peer]

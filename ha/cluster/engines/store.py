@@ -21,13 +21,17 @@ class Store(Engine["Plan"]):
     """Whether a hash of the keys is that of the requested revision, and not always that of the current one."""
 
     def launch(self, plan: Plan, node: str) -> list[Launch]:
-        etcd = plan.topology.etcd
+        etcd, timings = plan.topology.etcd, plan.topology.timings
+        is_hardened = plan.topology.is_hardened or etcd.engine != "pysyncobj"  # stock PySyncObj has one behaviour
         config = member.Config(
             **_common(plan, node),
             client_urls={name: str(address) for name, address in plan.members.items()},
             engine=etcd.engine,
             reads=etcd.reads,
             snapshot_every=etcd.snapshot_count,
+            is_hardened=is_hardened,
+            # etcd's ReqTimeout. Its constant of 5 s is one of the timings, so that ``fast`` shortens it too.
+            request_timeout_s=None if is_hardened else timings.store_request_timeout + 2 * timings.etcd_election,
         )
         return [Launch("etcd", "etcd", config)]
 
