@@ -4,9 +4,9 @@ name: frozen-member
 question: What shortens the failed writes that a frozen member of an external etcd causes?
 measure: comparison
 of: [external-3, external-3-paired]
-timings: upstream
+programs: real
 rounds: 3
-until_settled: true
+hold: until-settled
 failures:
   - {title: Freeze an etcd follower's machine, experiment: freeze-follower}
   - {title: "Freeze a member, kill it after 5 s", experiment: freeze-member-with-watchdog}

@@ -6,7 +6,7 @@ measure: comparison
 of: [stacked-3, external-3]
 rounds: 11
 full_rounds: 2
-until_settled: true
+hold: until-settled
 failures:
   # `ha compare --quick` runs the first four.
   - {title: Lose one control plane, experiment: kill-control-plane}

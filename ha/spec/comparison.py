@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, Literal
 
 import msgspec
 from msgspec import Meta, field
@@ -111,14 +111,14 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             "shorten a fault below the time of a takeover and a rollout.",
         ),
     ] = 1.0
-    until_settled: Annotated[
-        bool,
+    hold: Annotated[
+        Literal["as-written", "until-settled"],
         Meta(
-            description="Ignore how long the experiments hold their faults. A fault ends when the clients have "
-            "recovered, or when no timeout of the cluster is pending. Restarts proceed when the cluster is ready. "
-            "Experiments whose faults repeat, wait for a moment or end at different times run as written."
+            description="How long faults last. until-settled: until the clients have recovered, or no timeout of the "
+            "cluster is pending; restarts proceed when the cluster is ready. Experiments whose faults repeat, wait for "
+            "a moment or end at different times always run as written."
         ),
-    ] = False
+    ] = "as-written"
     full_rounds: Annotated[
         Annotated[int, Meta(ge=1)] | None,
         Meta(
@@ -131,9 +131,10 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Engine | None, Meta(description="What implements the store. Default: the engine of each topology.")
     ] = None
     timings: Annotated[TimingsPreset | None, Meta(description=TIMINGS)] = None
-    real: Annotated[
-        bool, Meta(description="As `--real`: the real Kubernetes, etcd and HAProxy, with upstream timings.")
-    ] = False
+    programs: Annotated[
+        Literal["real"] | None,
+        Meta(description="As `--real`: Kubernetes, etcd, HAProxy and upstream timings. Default: as in each topology."),
+    ] = None
     behaviour: Annotated[
         Behaviour | None, Meta(description="How the embedded programs react. Default: that of each topology.")
     ] = None
@@ -158,7 +159,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
                     self.topologies[name],
                     engine=self.engine,
                     timings=self.timings,
-                    real=self.real,
+                    real=self.programs == "real",
                     behaviour=self.behaviour,
                 )
             )
@@ -177,7 +178,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             for one in self.workloads
         ]
         fitted = fit_timings(experiment, shape)
-        settles = self.until_settled and _can_settle(fitted)
+        settles = self.hold == "until-settled" and _can_settle(fitted)
         fault_s_min = _MARGIN * _controllers_s(shape, _api_s(shape, fitted.faults))
         paced = fitted if settles else _paced(fitted, self.pace, fault_s_min)
         compared = msgspec.structs.replace(

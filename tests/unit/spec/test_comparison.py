@@ -3,29 +3,48 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from ha.spec.comparison import Comparison, takeover_s
+from ha.spec import Experiment
+from ha.spec.comparison import ComparedFailure, Comparison, SettlingExperiment, takeover_s
 from ha.spec.load import load_benchmark
 
 
-def test_faults_begin_soon_and_keep_their_distances() -> None:
-    spec = load_benchmark("stacked-or-external")
+def benchmark(**fields: object) -> Comparison:
+    spec = msgspec.structs.replace(load_benchmark("stacked-or-external"), **fields)
     assert isinstance(spec, Comparison)
-    failure = next(one for one in spec.failures if one.stacked == "rolling-restart")
-    written = spec.experiments["rolling-restart"]
-    compared = spec.scenario(spec.shapes[0], failure).experiment
+    return spec
 
-    assert [fault.at_s for fault in compared.faults] == pytest.approx([1.3, 1.3 + 5 * spec.pace, 1.3 + 10 * spec.pace])
-    after_s = written.duration_s - written.faults[-1].at_s
-    assert compared.duration_s - compared.faults[-1].at_s == pytest.approx(after_s * spec.pace)
+
+def compared(spec: Comparison, experiment: str) -> Experiment:
+    return spec.scenario(spec.shapes[1], ComparedFailure(title="x", experiment=experiment)).experiment
+
+
+def test_faults_begin_soon_and_keep_their_distances() -> None:
+    found = compared(benchmark(hold="as-written", pace=0.4), "rolling-restart")
+    assert [fault.at_s for fault in found.faults] == pytest.approx([1.3, 3.3, 5.3])
+    assert found.duration_s - found.faults[-1].at_s == pytest.approx(7 * 0.4)
 
 
 @pytest.mark.parametrize("timings", ["fast", "upstream"])
-def test_pace_leaves_time_for_a_takeover_and_a_rollout(timings: str) -> None:
-    spec = msgspec.structs.replace(load_benchmark("stacked-or-external"), timings=timings)
-    assert isinstance(spec, Comparison)
-    failure = next(one for one in spec.failures if one.experiment == "lose-two-control-planes")
-    scenario = spec.scenario(spec.shapes[1], failure)
-    (fault,) = scenario.experiment.faults
+def test_pace_leaves_time_for_a_takeover(timings: str) -> None:
+    spec = benchmark(hold="as-written", pace=0.1, timings=timings)
+    found = compared(spec, "lose-two-control-planes")
+    (fault,) = found.faults
     assert fault.for_s is not None
-    assert fault.for_s >= takeover_s(scenario.topology, "write")
-    assert scenario.experiment.duration_s > fault.at_s + fault.for_s
+    assert fault.for_s >= takeover_s(spec.shapes[1], "write") + spec.shapes[1].timings.lease_duration
+    assert found.duration_s > fault.at_s + fault.for_s
+
+
+@pytest.mark.parametrize(
+    ("experiment", "limit_s"),
+    [("kill-etcd-leader", 18), ("silence-follower", 18), ("freeze-follower", 46), ("cut-follower-from-peers", 46)],
+)
+def test_failing_writes_are_awaited_for_the_timers_of_their_fault(experiment: str, limit_s: float) -> None:
+    found = compared(benchmark(timings="upstream"), experiment)
+    assert isinstance(found, SettlingExperiment)
+    assert found.settling.writes_s_max == limit_s
+
+
+def test_real_comparison_has_the_real_programs_and_tls() -> None:
+    for shape in benchmark(programs="real").shapes:
+        assert (shape.control_plane.engine, shape.etcd.engine, shape.timings_name) == ("kubernetes", "etcd", "upstream")
+        assert shape.security != "none"
