@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
+from itertools import count
 from pathlib import Path
 from statistics import median_high
 
@@ -178,6 +179,19 @@ def compare(
         repeat=repeat,
         interrupted=interrupted,
     )
+
+
+def complete_rounds(result: ComparisonResult) -> ComparisonResult | None:
+    """Return an interrupted result as a finished one with fewer rounds. None if no round is complete."""
+    if not result.interrupted:
+        return result
+    cells = {(name, one) for row in result.rows for name, one in row.experiments.items() if name not in row.obstacles}
+    done = {(run.round, run.topology, run.experiment) for run in result.runs}
+    rounds = next(i for i in count() if any((i, *cell) not in done for cell in cells))
+    runs = [run for run in result.runs if run.round < rounds]
+    differences = list(_differences(result.rows, runs, [topology.name for topology in result.topologies]))
+    changed = msgspec.structs.replace(result, rounds=rounds, runs=runs, differences=differences, interrupted=False)
+    return changed if rounds else None
 
 
 def _minutes(steps: Sequence[_Step]) -> int:

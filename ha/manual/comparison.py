@@ -14,7 +14,7 @@ import msgspec
 
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparedRow, ComparisonResult
-from ha.report import comparison, comparison_page, text
+from ha.report import comparison, comparison_cells, comparison_page, comparison_yearly, text
 
 RECORDED = MEASURED, SIMULATED = "real-etcd", "default-timings"
 _DIRECTORY = Path(__file__).parents[2] / "docs" / "comparisons"
@@ -48,8 +48,8 @@ def table(result: ComparisonResult) -> Iterator[str]:
 def _cell(result: ComparisonResult, row: ComparedRow, topology: str) -> str:
     if topology in row.obstacles:
         return "not measured"
-    found = comparison.cell(result, row, topology)
-    return "; ".join(filter(None, [f"**{found}**" if found.until_repair else str(found), found.degradation]))
+    parts = comparison_cells.cell(result, row, topology).brief
+    return "; ".join(f"**{part}**" if part.endswith("until repair") else part for part in parts)
 
 
 def table_rows(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]:
@@ -64,7 +64,9 @@ def provenance(result: ComparisonResult | BenchmarkResult) -> str:
     """When, where and with which programs a result was measured."""
     machine = result.machine
     programs = [f"Python {machine.python}"]
-    programs += [f"{name} {result.versions[name]}" for name in ("etcd", "haproxy") if name in result.versions]
+    programs += [
+        f"{name} {result.versions[name]}" for name in ("kubernetes", "etcd", "haproxy") if name in result.versions
+    ]
     return (
         f"Measured on {result.started[:10]} at commit `{result.commit}`, on {text.plural(machine.cores, 'core')} with "
         f"{machine.memory_bytes / 2**30:.0f} GiB ({machine.system}; {', '.join(programs)})."
@@ -80,7 +82,7 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult) -> Iterator[s
         "",
         *table(measured),
         "",
-        f"**{comparison.EMBEDDED}** {comparison.REAL_API_SERVER}",
+        comparison.model_note(measured),
         "",
         "- *No outage*: in most rounds, no write waited 100 ms without a success. *max* is the worst round.",
         "- *Down until repair*: the outage outlasted the time that the cluster needs to recover without a repair.",
@@ -88,7 +90,7 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult) -> Iterator[s
         "  [full round](../how-to/compare.md#full-and-short-rounds).",
         "  All nodes share one machine, which also slows writes.",
         "",
-        f"{comparison.yearly(measured)} {comparison_page.assumptions(measured)}",
+        f"{comparison_yearly.yearly(measured)} {comparison_yearly.assumptions(measured)}",
         "",
         *_evidence(MEASURED, measured),
         "",

@@ -1,139 +1,27 @@
-"""The figures, advice and terminal table of a comparison. `ha.report.comparison_page` draws the page."""
+"""The advice and terminal table of a comparison. `ha.report.comparison_page` draws the page."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
-from statistics import median_high
+from collections.abc import Iterator
+from math import inf
 
-import msgspec
 from rich.console import Group, RenderableType
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun, GroupOutage
-from ha.history.result import DegradedWindow
+from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
+from ha.report.comparison_cells import Cell, cell, runs
+from ha.report.comparison_yearly import yearly, years
 from ha.report.terminal import plain_table
 
 RESULT, TABLE, REPORT = "comparison.json", "comparison.csv", "report.html"
-EMBEDDED = "These figures come from the embedded API server."
-REAL_API_SERVER = (
-    "A real one keeps using a frozen member of an external etcd, and fails many more writes. Compare with --real."
-)
 _SIMILAR = 1.1
 """Yearly times whose ratio is below this are similar."""
-
-
-class Cell(msgspec.Struct, frozen=True, kw_only=True):
-    """What one failure costs one operation group on one topology, over all rounds."""
-
-    outages: list[GroupOutage]
-    """One for each run with a result."""
-    lengths_s: list[float]
-    """The lengths of the outages that ended. If none did, the observed lengths of all."""
-    group: str = "write"
-
-    @classmethod
-    def of(cls, found: Sequence[FailureRun], group: str) -> Cell:
-        every = [run.outages[group] for run in found if group in run.outages]
-        ended = [run.outages[group] for run in found if group in run.ended_outages]
-        return cls(outages=every, lengths_s=[outage.longest_s for outage in ended or every], group=group)
-
-    @property
-    def median_s(self) -> float:
-        """The higher of two middle values. Their mean would be wrong if one is 0, which stands for no outage."""
-        return median_high(self.lengths_s)
-
-    @property
-    def is_measured(self) -> bool:
-        """Whether any round had a request during the fault."""
-        return any(outage.observed for outage in self.outages)
-
-    @property
-    def survives(self) -> bool:
-        """Whether the group recovered before the repair in at least half of the rounds. False without a result."""
-        observed = [outage for outage in self.outages if outage.observed]
-        return bool(observed) and 2 * sum(outage.recovered for outage in observed) >= len(observed)
-
-    @property
-    def until_repair(self) -> bool:
-        """Whether most rounds saw no recovery, and one saw the outage last until repair."""
-        return not self.survives and any(outage.until_repair for outage in self.outages)
-
-    @property
-    def is_undecided(self) -> bool:
-        """Whether the runs show neither a recovery nor an outage until repair."""
-        return not self.survives and not self.until_repair
-
-    @property
-    def summary(self) -> str:
-        if not self.outages:
-            return "no result"
-        if not self.is_measured:
-            return "not measured"
-        if self.until_repair:
-            return "down until repair"
-        if not self.survives:
-            return f"at least {text.seconds(max(outage.at_least_s or 0.0 for outage in self.outages))}"
-        return text.seconds(self.median_s) if self.median_s else "no outage"
-
-    @property
-    def longest_degradation(self) -> DegradedWindow | None:
-        windows = [window for outage in self.outages for window in outage.degraded or []]
-        return max(windows, key=lambda window: window.length_s, default=None)
-
-    @property
-    def degradation(self) -> str:
-        """The longest degradation of all full rounds: ``33 % of writes failed for 40.0 s``. Empty without one.
-
-        An outage until repair hides it, because the degradation then describes only the seconds around that outage.
-        """
-        window = self.longest_degradation
-        return "" if window is None or self.until_repair else text.degradation(self.group, window)
-
-    @property
-    def spread(self) -> str:
-        """The range over the rounds. Empty if all are equal."""
-        lengths_s = self.lengths_s
-        if self.survives and (down := sum(outage.until_repair for outage in self.outages)):
-            return f"down until repair in {text.plural(down, 'round')}"
-        unfinished_s = max((outage.at_least_s or 0.0 for outage in self.outages), default=0.0)
-        if self.survives and unfinished_s > max(lengths_s):
-            return f"at least {text.seconds(unfinished_s)} in the worst round"
-        unobserved_s = max((outage.unobserved_s for outage in self.outages), default=0.0)
-        if unobserved_s and not any(lengths_s):
-            return f"no request was due for {text.seconds(unobserved_s)}"
-        if not lengths_s or max(lengths_s) == min(lengths_s):
-            return ""
-        longest = text.seconds(max(lengths_s))
-        shortest = text.seconds(min(lengths_s)).removesuffix(" " + longest.split()[-1])  # a shared unit appears once
-        if min(lengths_s):
-            return f"{shortest} to {longest}"
-        return f"0 to {longest}" if self.median_s else f"max {longest}"
-
-    def __str__(self) -> str:
-        return f"{self.summary} ({self.spread})" if self.spread and self.survives else self.summary
-
-
-def outages(result: ComparisonResult, topology: str, experiment: str, group: str) -> Cell:
-    return Cell.of(runs(result, topology, experiment), group)
-
-
-def runs(result: ComparisonResult, topology: str, experiment: str) -> list[FailureRun]:
-    """The runs of an experiment on a topology, by round."""
-    own = [run for run in result.runs if (run.topology, run.experiment) == (topology, experiment)]
-    return sorted(own, key=lambda run: run.round)
-
-
-def cell(result: ComparisonResult, row: ComparedRow, topology: str, group: str = "write") -> Cell:
-    return outages(result, topology, row.experiments[topology], group)
-
-
-def full_runs(result: ComparisonResult, topology: str, experiment: str) -> list[FailureRun]:
-    """The runs of an experiment on a topology, without those of short rounds."""
-    return [run for run in runs(result, topology, experiment) if not run.is_short]
+_CLEARLY_LONGER = 2
+"""A degradation decides the advice if it lasts this many times longer on one topology."""
 
 
 def report_file(run: FailureRun) -> str:
@@ -166,12 +54,16 @@ def _is_unchecked(run: FailureRun) -> bool:
     return run.is_short and bool(run.outages)
 
 
+def is_real(result: ComparisonResult) -> bool:
+    """Whether the control plane was the real Kubernetes."""
+    return "kubernetes" in result.versions
+
+
 def model_note(result: ComparisonResult) -> str:
-    """Where the figures come from, and how a real API server differs if a topology has external etcd."""
-    if "kubernetes" in result.versions:
-        return f"These figures come from the real Kubernetes {result.versions['kubernetes']}."
-    has_external = any(one.etcd == "external" for one in result.topologies)
-    return f"{EMBEDDED} {REAL_API_SERVER}" if has_external else EMBEDDED
+    """A warning if the figures are from quicker reactions than those of the real programs. Otherwise empty."""
+    if is_real(result) or result.behaviour != "hardened":
+        return ""
+    return "These figures are for `behaviour: hardened`. The real programs react later, and fail more writes."
 
 
 def advice(result: ComparisonResult) -> list[str]:
@@ -184,47 +76,50 @@ def advice(result: ComparisonResult) -> list[str]:
     return [_default(result, small, large), _exception(result, small, large)]
 
 
-def yearly(result: ComparisonResult) -> str:
-    """The yearly downtime of writes, and what it leaves out."""
-    times = {name: text.long_time(down_s) for name, down_s in _yearly_s(result).items()}
-    if not times:
-        return ""
-    if len(times) > 1 and len(set(times.values())) == 1:
-        figures = f"{next(iter(times.values()))} a year on each topology"
-    else:
-        figures = text.enumeration([f"{time} a year on {name}" for name, time in times.items()], "and")
+def _default(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
+    """Recommend the smaller topology, unless its writes fail for longer in a year."""
+    found = years(result)
+    needs = f"needs {machines(small)} instead of {large.control_machines}"
+    if found[small.name].cluster_s > _SIMILAR * found[large.name].cluster_s:
+        return f"{small.name} {needs}, but its writes fail for longer."
+    worst = max(_degraded_only_on(result, large, small), key=_degraded_s, default=None)
+    if worst is None or worst.longest_degradation is None:
+        return f"Choose {small.name} by default: it {needs}."
+    share = text.percent(worst.longest_degradation.share)
     return (
-        f"If machines fail independently, writes stop for {figures}. This leaves out the load balancer and failovers."
+        f"Choose {small.name}: on {large.name}, one faulty machine can disrupt {share} of writes "
+        f"{worst.degradation_lasts}."
     )
 
 
-def _yearly_s(result: ComparisonResult) -> dict[str, float]:
-    return {one.topology: one.down_s_per_year for one in result.reliability if one.group == "write"}
+def _degraded_s(found: Cell) -> float:
+    if found.until_repair or found.is_degraded_until_repair:
+        return inf
+    return max(found.median_s, found.longest_degradation.length_s if found.longest_degradation else 0.0)
 
 
-def _default(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
-    """Recommend the smaller topology, unless its yearly downtime is longer."""
-    down_s = _yearly_s(result)
-    needs = f"needs {machines(small)} instead of {large.control_machines}"
-    if down_s[small.name] > _SIMILAR * down_s[large.name]:
-        return f"{small.name} {needs}, but it is down for longer."
-    return f"Choose {small.name} by default: it {needs}."
+def _degraded_only_on(result: ComparisonResult, topology: ComparedTopology, other: ComparedTopology) -> Iterator[Cell]:
+    """Yield the cells in which one machine degrades writes for clearly longer than on the other topology."""
+    for row in result.rows:
+        own, others = cell(result, row, topology.name), cell(result, row, other.name)
+        is_single = all(len(run.machines) <= 1 for run in runs(result, topology.name, row.experiments[topology.name]))
+        is_longer = _degraded_s(own) > _CLEARLY_LONGER * _degraded_s(others)
+        if is_single and own.degradation and others.survives and is_longer:
+            yield own
 
 
 def _exception(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
-    """The failures that only the larger topology survives."""
-    costs = {row.title: [cell(result, row, one.name) for one in (small, large)] for row in result.rows}
-    titles = [
-        title[0].lower() + title[1:] for title, (own, other) in costs.items() if own.until_repair and other.survives
-    ]
-    if not titles and any(own.is_undecided and own.outages and not other.until_repair for own, other in costs.values()):
+    """The failures that only the larger topology survives. Rows that are one experiment on the smaller count once."""
+    costs = [(row, *(cell(result, row, one.name) for one in (small, large))) for row in result.rows]
+    titles: dict[str, str] = {}
+    for row, own, other in costs:
+        if own.until_repair and other.survives:
+            titles.setdefault(row.experiments[small.name], row.title[0].lower() + row.title[1:])
+    if not titles and any(own.is_undecided and own.outages and not other.until_repair for _, own, other in costs):
         return f"Some runs were too short or too busy to show whether {small.name} needs a repair."
     if not titles:
         return f"No measured failure justifies the additional machines of {large.name}."
-    return (
-        f"Choose {large.name} if these failures must not stop writes: {'; '.join(titles)}. "
-        f"On {small.name}, writes then stop until repair."
-    )
+    return f"Choose {large.name} only if writes must survive this: {'; '.join(titles.values())}."
 
 
 # ---- terminal
@@ -233,7 +128,7 @@ def _exception(result: ComparisonResult, small: ComparedTopology, large: Compare
 def render(result: ComparisonResult) -> RenderableType:
     """The table of `ha compare`: the outage and the degradation of writes."""
     parts: list[RenderableType] = [
-        Text(f"Longest time without a successful write, {measured(result)}:", style="italic"),
+        Text(f"What happens to writes, {measured(result)}:", style="italic"),
         _table(result),
         Text(model_note(result)),
         Text("\n".join(problems(result)), style="yellow"),
@@ -249,17 +144,23 @@ def closing(result: ComparisonResult) -> list[str]:
 
 
 def measured(result: ComparisonResult) -> str:
-    """``median and range of 3 rounds (etcd 3.5.1, fast timings)``."""
+    """``median of 3 rounds (etcd 3.5.1, fast timings)``."""
     counts = Counter((run.topology, run.experiment) for run in result.runs)
     limit = "up to " if min(counts.values(), default=0) < result.rounds else ""
-    rounds = f"median and range of {limit}{result.rounds} rounds" if result.rounds > 1 else "one round"
+    rounds = f"median of {limit}{result.rounds} rounds" if result.rounds > 1 else "one round"
     store = f"etcd {result.versions['etcd']}" if "etcd" in result.versions else "embedded store"
-    world = "simulated, " if result.world == "sim" else ""
+    world = (
+        "simulated, "
+        if result.world == "sim"
+        else f"Kubernetes {result.versions['kubernetes']}, "
+        if is_real(result)
+        else ""
+    )
     return f"{rounds} ({world}{store}, {result.timings} timings)"
 
 
 def _table(result: ComparisonResult) -> Table:
-    table = plain_table("", *(f"{one.name} ({machines(one)})" for one in result.topologies))
+    table = plain_table("", *(one.name for one in result.topologies))
     for row in result.rows:
         table.add_row(Text(row.title), *(Text(_words(result, row, one.name)) for one in result.topologies))
     return table
@@ -268,5 +169,4 @@ def _table(result: ComparisonResult) -> Table:
 def _words(result: ComparisonResult, row: ComparedRow, topology: str) -> str:
     if topology in row.obstacles:
         return "not possible"
-    found = cell(result, row, topology)
-    return "\n".join(filter(None, [str(found), found.degradation]))
+    return "\n".join(cell(result, row, topology).brief)

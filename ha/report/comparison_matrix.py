@@ -11,7 +11,8 @@ from urllib.parse import quote
 from ha.check.availability import FLOOR_S
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
-from ha.report.comparison import Cell, cell, machines, model_note, report_file, runs, timings_note
+from ha.report.comparison import machines, model_note, report_file, timings_note
+from ha.report.comparison_cells import Cell, cell, runs
 from ha.report.comparison_timelines import anchor
 from ha.report.markup import Markup, el, fragment, scrolling
 from ha.report.strips import dot_strip
@@ -19,8 +20,9 @@ from ha.report.strips import dot_strip
 
 def lead(result: ComparisonResult) -> str:
     return (
-        f"Longest time without a successful write. A pause of up to {text.seconds(FLOOR_S)} counts as no outage. "
-        f"The small print shows degradation, the range, and the machines that were hit.{timings_note(result)}"
+        f"How long no write succeeded, and what share failed or was slow. A pause of up to {text.seconds(FLOOR_S)} "
+        f"counts as no outage. The small print shows the range of the outage, and the machines that were hit."
+        f"{timings_note(result)}"
     )
 
 
@@ -42,7 +44,7 @@ def matrix(result: ComparisonResult) -> Markup:
         legend += " A number opens the report of that round."
     return fragment(
         scrolling(el("table", head, el("tbody", rows), class_="matrix")),
-        el("p", model_note(result)),
+        el("p", model_note(result)) if model_note(result) else None,
         el("p", legend, class_="note"),
     )
 
@@ -56,7 +58,7 @@ def _hosts(topology: ComparedTopology) -> str:
 def _look(found: Cell) -> str:
     if not found.is_measured:
         return "c-none"
-    if found.until_repair:
+    if found.until_repair or found.is_degraded_until_repair:
         return "c-down"
     return "c-short" if found.median_s or found.degradation or not found.survives else "c-calm"
 
@@ -67,12 +69,13 @@ def _cost(result: ComparisonResult, row: ComparedRow, topology: ComparedTopology
     found = cell(result, row, topology.name)
     own = runs(result, topology.name, row.experiments[topology.name])
     details = [found.spread if found.survives else "", text.plural(len(found.outages), "round")]
+    first, *others = found.brief
     return el(
         "td",
         el("span", [_report_link(run) for run in own if run.directory], class_="reports"),
-        el("a", el("b", found.summary), href=f"#{anchor(result, row)}"),
+        el("a", el("b", first), href=f"#{anchor(result, row)}"),
         dot_strip(str(found), found.lengths_s, scale_s) if found.survives else None,
-        el("small", found.degradation, class_="degraded") if found.degradation else None,
+        [el("small", words, class_="degraded") for words in others],
         el("small", " · ".join(filter(None, [*details, _machines_hit(own, topology)]))),
         class_=_look(found),
     )
@@ -151,6 +154,6 @@ def _compact(result: ComparisonResult, row: ComparedRow, topology: ComparedTopol
         return el("td", el("span", str(found), class_="unseen"), class_="c-calm")
     words = "✗ down" if found.until_repair else found.summary.replace("at least", "≥")
     window = found.longest_degradation if found.degradation else None
-    share = el("small", f"{text.percent(window.share)} for {text.seconds(window.length_s)}") if window else None
+    share = el("small", f"{text.percent(window.share)} {found.degradation_lasts}") if window else None
     title = "; ".join(filter(None, [str(found), found.degradation]))
     return el("td", None if found.survives and not found.median_s else words, share, class_=_look(found), title=title)

@@ -16,7 +16,6 @@ from statistics import median
 
 import msgspec
 
-from ha.bench.reliability import SECONDS_PER_YEAR
 from ha.history.comparison import (
     ComparedRow,
     ComparedTopology,
@@ -31,18 +30,18 @@ from ha.report.comparison import (
     REPORT,
     RESULT,
     TABLE,
-    Cell,
     advice,
+    is_real,
     measured,
     problems,
     report_file,
-    runs,
     timings_note,
-    yearly,
 )
+from ha.report.comparison_cells import Cell, runs
 from ha.report.comparison_matrix import lead, matrix, other_groups
 from ha.report.comparison_statements import STATEMENTS, Finding, Statement, examine
 from ha.report.comparison_timelines import anchor, timelines
+from ha.report.comparison_yearly import assumptions, parts, yearly
 from ha.report.markup import (
     Markup,
     asset,
@@ -76,6 +75,8 @@ _COLUMNS = (
     "unobserved_s",
     "longest_degradation_s",
     "degraded_share",
+    "degraded_until_repair",
+    "bad_share",
 )
 
 
@@ -112,7 +113,7 @@ def _further(run: FailureRun, group: str) -> list[float | None]:
         degradation: list[float | None] = [round(window.length_s, 6), round(window.share, 4)]
     else:
         degradation = [None, None] if found.degraded is None else [0.0, 0.0]
-    return [found.at_least_s, found.unobserved_s, *degradation]
+    return [found.at_least_s, found.unobserved_s, *degradation, found.degraded_until_repair, found.bad_share]
 
 
 def render(result: ComparisonResult) -> str:
@@ -128,7 +129,7 @@ def _body(result: ComparisonResult) -> Markup:
         section("Which machines you can lose", _PAIRS, el("div", *map(_pairs, result.pairs), class_="columns"))
         if result.pairs
         else None,
-        section("Downtime in a year", f"{yearly(result)} {assumptions(result)}", _reliability(result)),
+        section("Failed writes in a year", f"{yearly(result)} {assumptions(result)}", _reliability(result)),
         section("Cost without a failure", None, _undisturbed(result)),
         section("Questions that these runs answer", None, _statements(result)),
         section("Limits", None, _limits(result), _environment(result)),
@@ -216,38 +217,10 @@ def _pair_summary(pairs: MachinePairs) -> str:
 # ---- a year, and a normal day
 
 
-def assumptions(result: ComparisonResult) -> str:
-    """What the yearly downtime assumes."""
-    failures = result.machine_down * SECONDS_PER_YEAR / result.repair_s
-    return (
-        f"It assumes that each machine fails {failures:.3g} times a year, for {text.long_time(result.repair_s)}. "
-        f"A single load balancer that fails as often adds {text.long_time(failures * result.repair_s)} a year."
-    )
-
-
 def _reliability(result: ComparisonResult) -> Markup:
-    by_group = {group: [one for one in result.reliability if one.group == group] for group in text.GROUPS}
-    rows = []
-    for group, found in by_group.items():
-        if found:
-            stopped = f"{text.capitalized(text.GROUPS[group])} stopped"
-            rows += [
-                (f"{stopped}, closed form", [text.long_time(one.down_s_per_year) for one in found]),
-                (f"{stopped}, Monte Carlo", [text.long_time(one.simulated_s_per_year) for one in found]),
-                ("Probability at any moment", [_odds(one.probability) for one in found]),
-            ]
-    note = (
-        "A Monte Carlo simulation checks the closed form. Cached reads outlast a lost quorum only with the embedded "
-        "API server and load balancer: kubeadm's probes restart an API server without etcd."
-    )
-    return fragment(_side_by_side(result, rows), el("p", note, class_="note"))
-
-
-def _odds(probability: float) -> str:
-    """``1 in 100,000``, with two significant digits."""
-    if not probability:
-        return "0"
-    return f"1 in {float(f'{1 / probability:.2g}'):,.0f}"
+    checks = [text.long_time(one.simulated_s_per_year) for one in result.reliability if one.group == "write"]
+    note = f"The first row is a closed form. A Monte Carlo simulation gives {' and '.join(checks)}."
+    return fragment(_side_by_side(result, parts(result)), el("p", note, class_="note"))
 
 
 _UNDISTURBED: dict[str, tuple[Callable[[UndisturbedRun], float | None], Callable[[float], str]]] = {
@@ -317,7 +290,6 @@ def _statement(result: ComparisonResult, one: Statement, found: Finding | None) 
 _EMBEDDED_LIMITS = (
     "The clusters run without TLS.",
     "API server, scheduler, controllers and kubelet are reimplementations in Python.",
-    "The embedded API server avoids a frozen or isolated external etcd member. A real one keeps using it.",
 )
 _REAL_LIMITS = (
     "The kubelet and kube-proxy are reimplementations in Python.",
@@ -329,8 +301,12 @@ def _limits(result: ComparisonResult) -> Markup:
     limits = [
         "All machines share one computer: its processor, kernel and disk.",
         f"Timings: {result.timings}.{timings_note(result)}",
-        *(_REAL_LIMITS if "kubernetes" in result.versions else _EMBEDDED_LIMITS),
+        *(_REAL_LIMITS if is_real(result) else _EMBEDDED_LIMITS),
     ]
+    if stalled_s := sum(run.stalled_s for run in result.runs):
+        limits.append(
+            f"The computer stalled for {text.seconds(stalled_s)} in all. Requests that it held up are left out."
+        )
     short = [run.round for run in result.runs if run.is_short]
     if short:
         limits.append(
@@ -347,7 +323,10 @@ def _environment(result: ComparisonResult) -> Markup:
         ("duration", text.long_time(result.duration_s)),
         ("rounds", str(result.rounds)),
         ("world", result.world),
+        ("control plane", result.control_plane),
         ("etcd", result.engine),
+        ("load balancer", result.load_balancer),
+        ("behaviour", result.behaviour),
         ("commit", result.commit or "unknown"),
     ]
     timings = ((name.replace("_", " "), text.seconds(value)) for name, value in result.timings_s.items())
@@ -392,6 +371,7 @@ def _command(result: ComparisonResult, row: ComparedRow, topology: ComparedTopol
         "--load-balancer": "haproxy" if "haproxy" in result.versions else None,
         "--control-plane": "kubernetes" if "kubernetes" in result.versions else None,
         "--timings": result.timings if result.timings in PRESETS else None,
+        "--behaviour": "hardened" if result.behaviour == "hardened" and not is_real(result) else None,
         "--world": "sim" if result.world == "sim" else None,
     }
     given = [word for option, value in options.items() if value is not None for word in (option, value)]

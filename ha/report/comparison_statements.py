@@ -1,6 +1,6 @@
 """Common questions about highly available clusters, and the figures that answer them.
 
-The answers hold for the embedded API server, and for the faults that were injected. So a question asks no more than its
+The answers hold for the programs that ran, and for the faults that were injected. So a question asks no more than its
 experiment can show, and none quotes the claim of a product.
 
 `STATEMENTS` is the table. Each statement has a function that examines one topology. The function returns None if the
@@ -17,7 +17,7 @@ import msgspec
 
 from ha.history.comparison import ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
-from ha.report.comparison import Cell, cell, full_runs, outages
+from ha.report.comparison_cells import Cell, cell, full_runs, outages
 
 _API_GROUPS = ("write", "read", "cached-read")
 _ABOUT = 2
@@ -216,6 +216,11 @@ STATEMENTS: Sequence[Statement] = [
         sources=_asked("kubernetes/kubernetes", 74718),
         measure=_opposite(_is_unnoticed("pause-etcd-leader", "external")),
         experiment="pause-etcd-leader",
+    ),
+    Statement(
+        words="A follower of an external etcd hangs. Do clients notice?",
+        measure=_opposite(_is_unnoticed("freeze-follower", "external")),
+        experiment="freeze-follower",
     ),
     Statement(
         words="Do writes continue while each sync of the etcd leader takes 30 ms?",

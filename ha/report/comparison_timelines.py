@@ -9,7 +9,7 @@ from statistics import median
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, Difference, FailureRun
 from ha.history.result import Window
 from ha.report import text
-from ha.report.comparison import Cell, cell, full_runs
+from ha.report.comparison_cells import Cell, cell, full_runs
 from ha.report.lanes import Lane, Segment, Span, State
 from ha.report.markup import Markup, el, fragment, grid
 from ha.report.strips import moments

@@ -4,10 +4,12 @@ from collections.abc import Sequence
 
 import pytest
 
-from ha.bench.outages import with_outages
+from ha.bench.outages import _has_stalled, with_outages
+from ha.experiment.settling import is_settled
 from ha.history import Operation, OperationType
 from ha.history.comparison import FailureRun, GroupOutage
 from ha.history.result import FaultRecord, Verdict, Window
+from ha.spec.comparison import Settling
 from ha.spec.load import load_topology
 
 TOPOLOGY = load_topology("external-3", timings="fast")
@@ -105,9 +107,38 @@ def test_fault_without_a_request_is_not_observed() -> None:
     assert found.unobserved_s == pytest.approx(5.1)
 
 
+@pytest.mark.parametrize(
+    ("until_s", "for_s", "until_repair", "at_least_s"), [(11, 10, True, None), (8, 10, False, None), (3, 2, False, 2)]
+)
+def test_degradation_until_repair_covers_a_long_fault(
+    until_s: float, for_s: float, at_least_s: float | None, *, until_repair: bool
+) -> None:
+    found = measure(failing_third(until_s), for_s)["write"]
+    assert (found.degraded_until_repair, found.degraded_at_least_s) == (until_repair, at_least_s)
+    assert found.bad_share == pytest.approx((until_s - 1) / for_s / 3, abs=0.01)
+
+
+@pytest.mark.parametrize(("until_s", "ended_s"), [(0, 4), (6, 8), (9, 11), (20, 11)])
+def test_fault_ends_when_clients_are_calm_or_no_timer_is_pending(until_s: float, ended_s: int) -> None:
+    rule = Settling(slow_s=0.2, calm_s=2, hold_s_min=3, writes_s_max=10, hold_s_max=15, resume_s_max=1)
+    assert next(s for s in range(20) if is_settled(failing_third(until_s), rule, since_s=1, now_s=s)) == ended_s
+
+
+def test_only_a_request_that_mostly_waited_for_a_stall_is_left_out() -> None:
+    stalls = [Window(1.0, 1.5)]
+    assert _has_stalled(request("create", 0.9, 1.6), stalls, 20)
+    assert not _has_stalled(request("create", 0.9, 2.9, ok=False), stalls, 20)
+
+
+def failing_third(until_s: float) -> list[Operation]:
+    """Every third request fails, from 1 s on."""
+    return [
+        request("create", i / 30, i / 30 + 0.01, ok=not (30 <= i < 30 * until_s and i % 3 == 0)) for i in range(600)
+    ]
+
+
 def test_failing_third_is_a_degradation() -> None:
-    operations = [request("create", i / 30, i / 30 + 0.01, ok=not (30 <= i < 330 and i % 3 == 0)) for i in range(600)]
-    found = measure(operations, 10.0)["write"]
+    found = measure(failing_third(11), 10.0)["write"]
     assert found.degraded is not None
     (window,) = found.degraded
     assert (found.longest_s, window.start_s) == (0.0, 0.0)

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 from rich.console import Console
 
+from ha.bench.comparison import complete_rounds
 from ha.history.comparison import (
     ComparedRow,
     ComparedTopology,
@@ -12,8 +13,10 @@ from ha.history.comparison import (
     GroupOutage,
     Reliability,
 )
-from ha.history.result import DegradedWindow, Machine
-from ha.report.comparison import Cell, advice, problems, render, yearly
+from ha.history.result import DegradedWindow, Machine, Window
+from ha.report.comparison import advice, problems, render
+from ha.report.comparison_cells import Cell
+from ha.report.comparison_yearly import yearly, years
 
 
 def outage(longest_s: float, *, until_repair: bool = False, at_least_s: float | None = None) -> GroupOutage:
@@ -115,9 +118,50 @@ def test_short_fault_decides_no_advice() -> None:
     assert "too short" in second
 
 
-def test_yearly_downtime_names_what_it_leaves_out() -> None:
-    sentence = yearly(result({}, {"small": 600, "large": 300}))
-    assert all(part in sentence for part in ("10.0 min a year on small", "load balancer", "failovers"))
+def degraded(length_s: float, *, until_repair: bool = False) -> GroupOutage:
+    window = DegradedWindow(start_s=0.0, end_s=length_s, requests=300, failed=100, slow=0)
+    return msgspec.structs.replace(outage(0.2), degraded=[window], degraded_until_repair=until_repair)
+
+
+@pytest.mark.parametrize(
+    ("outages", "words"),
+    [
+        ([degraded(3), degraded(40), degraded(41)], ["33 % fail for 40 s"]),
+        ([degraded(46, until_repair=True)], ["33 % fail until repair"]),
+        ([msgspec.structs.replace(degraded(9), degraded_at_least_s=8.0)], ["33 % fail for at least 8 s"]),
+        ([msgspec.structs.replace(degraded(9), longest_s=1.44)], ["down for 1.4 s", "33 % fail for 9 s"]),
+        ([outage(0.0)], ["no outage"]),
+    ],
+)
+def test_brief_cell_shows_the_median_round(outages: list[GroupOutage], words: list[str]) -> None:
+    assert Cell(outages=outages, lengths_s=[one.longest_s for one in outages]).brief == words
+
+
+def test_year_counts_failovers_degradation_and_the_load_balancer() -> None:
+    failover = msgspec.structs.replace(outage(2.0), windows=[Window(0.0, 2.0)])
+    outages = {
+        "kill-etcd-leader": {"small": failover},
+        "freeze-follower": {"large": degraded(40)},
+        "cut-follower-from-peers": {"large": degraded(46, until_repair=True)},
+    }
+    found = result(outages, {"small": 600, "large": 300})
+    small, large = years(found).values()
+    failures = 0.001 * 365.25 * 24
+    assert small[:4] == pytest.approx((600, failures * 0.7 * 2, 0, failures * 3600))
+    assert large[:4] == pytest.approx((300, 0, failures * (0.1 * 2 * 40 + 0.05 * 3 * 3600) / 3, 0))
+    assert "at least" in yearly(found), "some failures were not measured"
+
+
+def test_advice_names_a_degradation_that_decides() -> None:
+    outages = {"freeze-follower": {"small": degraded(8), "large": degraded(40)}}
+    assert "33 % of writes for 40 s" in advice(result(outages, {"small": 300, "large": 300}))[0]
+
+
+def test_interrupted_result_keeps_its_complete_rounds() -> None:
+    found = result({"Lose one": {"small": outage(1), "large": outage(1)}}, {})
+    runs = [*found.runs, msgspec.structs.replace(found.runs[0], round=1)]
+    assert complete_rounds(msgspec.structs.replace(found, rounds=3, runs=runs, interrupted=True)) == found
+    assert complete_rounds(msgspec.structs.replace(found, runs=runs[:1], interrupted=True)) is None
 
 
 def test_one_machine_is_singular() -> None:
@@ -134,10 +178,8 @@ def test_short_round_is_a_problem_only_without_a_result() -> None:
 
 
 def test_terminal_shows_degradation_and_the_source_of_the_figures() -> None:
-    window = DegradedWindow(start_s=0.0, end_s=40.0, requests=300, failed=100, slow=0)
-    degraded = msgspec.structs.replace(outage(0.2), degraded=[window])
     console = Console(width=200)
     with console.capture() as captured:
-        console.print(render(result({"Freeze": {"small": outage(0), "large": degraded}}, {"small": 1, "large": 1})))
-    assert "33 % of writes failed for 40.0 s" in captured.get()
-    assert "embedded API server" in captured.get()
+        console.print(render(result({"Freeze": {"small": outage(0), "large": degraded(40)}}, {"small": 1, "large": 1})))
+    assert "33 % fail for 40 s" in captured.get()
+    assert "hardened" in captured.get()

@@ -11,7 +11,8 @@ from ha.cli.parser import parser
 from ha.history.comparison import ComparisonResult, FailureRun, GroupOutage
 from ha.history.result import DegradedWindow
 from ha.report import comparison_page
-from ha.report.comparison import Cell, advice
+from ha.report.comparison import advice
+from ha.report.comparison_cells import Cell
 from tests.unit.report.compared import FAILURES, ROUNDS, comparison
 from tests.unit.report.views import Page
 
@@ -52,7 +53,7 @@ def test_answer_comes_first_and_the_commands_last() -> None:
 def test_matrix_shows_outage_range_and_machines() -> None:
     words = page().words
     assert "down until repair 3 rounds · 2 control planes" in words
-    assert "165 ms 150 to 180 ms · 3 rounds · 1 etcd machine" in words
+    assert "down for 0.17 s 150 to 180 ms · 3 rounds · 1 etcd machine" in words
 
 
 def test_each_failure_shows_failed_requests_and_redundancy() -> None:
@@ -219,7 +220,7 @@ def test_degradation_is_in_the_page_and_the_table() -> None:
     degraded = GroupOutage(longest_s=0.0, until_repair=False, sent=300, failed=100, degraded=[window])
     runs = changed("Lose one control plane", "external-3", outages={"write": degraded, "read": degraded})
     writes, _, others = page(runs=runs).words.partition("What else stops")
-    assert "33 % of writes failed for 40.0 s" in writes
-    assert "33 % for 40.0 s" in others
+    assert "33 % fail for 40 s" in writes
+    assert "33 % for 40 s" in others
     lines = csv.DictReader(comparison_page.table(msgspec.structs.replace(RESULT, runs=runs)).splitlines())
     assert {(line["longest_degradation_s"], line["degraded_share"]) for line in lines} == {("40.0", "0.3333"), ("", "")}

@@ -1,0 +1,144 @@
+"""How long writes fail in a year, from the measured cells and assumptions about how machines fail.
+
+Every machine fails equally often, independently, and in the ways of `_MODES`. One failure costs the mean of its full
+rounds. A degradation counts with its share of the writes, and an effect that lasts until repair counts for the repair
+time. Two failures at once are rare, and `ha.bench.reliability` computes them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from statistics import fmean
+from typing import NamedTuple
+
+from ha.bench.reliability import SECONDS_PER_YEAR
+from ha.history.comparison import ComparedTopology, ComparisonResult, GroupOutage
+from ha.report import text
+from ha.report.comparison_cells import full_runs
+
+
+class _Mode(NamedTuple):
+    """One way in which the machine of an etcd member fails, and the experiments that measure it."""
+
+    words: str
+    share: float
+    of_leader: str
+    of_follower: str
+
+
+_MODES = (
+    _Mode("crashes", 0.7, "kill-etcd-leader", "silence-follower"),  # a dead machine sends no reset either
+    _Mode("goes silent", 0.15, "isolate-etcd-leader", "silence-follower"),
+    _Mode("freezes", 0.1, "pause-etcd-leader", "freeze-follower"),
+    _Mode("loses only its peers", 0.05, "cut-follower-from-peers", "cut-follower-from-peers"),
+)
+
+
+class Year(NamedTuple):
+    """Seconds of failed writes in a year, by cause."""
+
+    quorum_s: float
+    failovers_s: float
+    degradation_s: float
+    load_balancer_s: float
+    is_complete: bool
+    """Whether the comparison measured every failure that the figures need."""
+
+    @property
+    def cluster_s(self) -> float:
+        """All but the load balancer, which is the same for every topology that has one."""
+        return self.quorum_s + self.failovers_s + self.degradation_s
+
+
+def years(result: ComparisonResult) -> dict[str, Year]:
+    """By topology."""
+    quorum_s = {one.topology: one.down_s_per_year for one in result.reliability if one.group == "write"}
+    return {one.name: _year(result, one, quorum_s[one.name]) for one in result.topologies if one.name in quorum_s}
+
+
+def parts(result: ComparisonResult) -> list[tuple[str, list[str]]]:
+    """The rows of a table with a column for each topology."""
+    found = years(result).values()
+    rows = {
+        "Lost quorum, or no API server": [one.quorum_s for one in found],
+        "Failovers": [one.failovers_s for one in found],
+        "Degradation, weighted by its share": [one.degradation_s for one in found],
+        "Sum without the load balancer": [one.cluster_s for one in found],
+        "A single load balancer": [one.load_balancer_s for one in found],
+        "Total": [one.cluster_s + one.load_balancer_s for one in found],
+    }
+    return [(name, [text.long_time(one) if one else "0" for one in times_s]) for name, times_s in rows.items()]
+
+
+def yearly(result: ComparisonResult) -> str:
+    """The yearly figures in sentences."""
+    found = years(result)
+    if not found:
+        return ""
+    times = text.enumeration([f"{text.long_time(one.cluster_s)} on {name}" for name, one in found.items()], "and")
+    least = "" if all(one.is_complete for one in found.values()) else "at least "
+    balancer_s = max(one.load_balancer_s for one in found.values())
+    balancer = f" A single load balancer adds {text.long_time(balancer_s)}." if balancer_s else ""
+    return f"In a year, writes fail for {least}{times}.{balancer}"
+
+
+def assumptions(result: ComparisonResult) -> str:
+    """What the yearly figures assume."""
+    modes = text.enumeration([f"{mode.words} ({text.percent(mode.share)})" for mode in _MODES], "or")
+    missing = "" if all(one.is_complete for one in years(result).values()) else " Not all of these were measured."
+    return (
+        f"Assumed: each machine fails {_failures(result):.3g} times a year, independently, and its repair takes "
+        f"{text.long_time(result.repair_s)}. The machine of an etcd member {modes}. Other machines crash.{missing}"
+    )
+
+
+def _failures(result: ComparisonResult) -> float:
+    """Of one machine in a year."""
+    return result.machine_down * SECONDS_PER_YEAR / result.repair_s
+
+
+def _year(result: ComparisonResult, topology: ComparedTopology, quorum_s: float) -> Year:
+    failovers_s = degradation_s = 0.0
+    is_complete = True
+    for machines, experiment in _single_failures(topology):
+        costs = [_cost_s(one, result.repair_s) for one in _writes(result, topology, experiment)]
+        if costs:
+            failovers_s += machines * _failures(result) * fmean(outage_s for outage_s, _ in costs)
+            degradation_s += machines * _failures(result) * fmean(degraded_s for _, degraded_s in costs)
+        is_complete &= bool(costs)
+    recovered = [one for one in _writes(result, topology, "lose-load-balancer") if one.recovered]
+    lost_s = fmean(sum(_cost_s(one, result.repair_s)) for one in recovered) if recovered else result.repair_s
+    balancer_s = topology.machines.get("load-balancer", 0) * _failures(result) * lost_s
+    return Year(quorum_s, failovers_s, degradation_s, balancer_s, is_complete)
+
+
+def _single_failures(topology: ComparedTopology) -> Iterator[tuple[float, str]]:
+    """Yield the failures that a topology should survive: how many machines have each one, and its experiment.
+
+    The figure for a lost quorum includes the others.
+    """
+    control_planes = topology.machines.get("control-plane", 0)
+    members = control_planes if topology.etcd == "stacked" else topology.machines.get("etcd", 0)
+    if members > 2:
+        for mode in _MODES:
+            yield mode.share, mode.of_leader
+            yield mode.share * (members - 1), mode.of_follower
+    if topology.etcd == "external" and control_planes > 1:
+        yield control_planes, "kill-control-plane"
+
+
+def _writes(result: ComparisonResult, topology: ComparedTopology, experiment: str) -> list[GroupOutage]:
+    return [run.outages["write"] for run in full_runs(result, topology.name, experiment) if "write" in run.outages]
+
+
+def _cost_s(found: GroupOutage, repair_s: float) -> tuple[float, float]:
+    """Return the outage and the weighted degradation of one run. A degradation includes the outages within it."""
+    if found.until_repair:
+        return repair_s, 0.0
+    degraded = found.degraded or []
+    apart = (one for one in found.windows if not any(w.start_s <= one.start_s < w.end_s for w in degraded))
+    longest = max(degraded, key=lambda one: one.length_s, default=None)
+    degraded_s = sum(
+        one.share * (repair_s if found.degraded_until_repair and one is longest else one.length_s) for one in degraded
+    )
+    return sum(one.length_s for one in apart), degraded_s
