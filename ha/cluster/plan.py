@@ -180,9 +180,11 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
             taints.append({"key": _CONTROL_PLANE, "effect": "NoSchedule"})
     tls = draft.certificates.of(name, "kubelet")
     checks_owners = not real_engines(draft.topology)
+    # kubeadm's ControlPlaneKubeletLocalMode: the kubelet of a control plane uses the API server on its node.
+    api_server = draft.endpoint if draft.topology.is_hardened else draft.api_servers.get(name, draft.endpoint)
     config = kubelet.Config(
         node_name=name,
-        api_server=None if role == "etcd" else str(draft.endpoint),
+        api_server=None if role == "etcd" else str(api_server),
         tls=tls,
         static_pods=[manifests.static_pod(launch) for launch in launches],
         images=manifests.POD_IMAGES,

@@ -227,3 +227,9 @@ def test_prometheus_finds_every_component() -> None:
     assert nodes["load-balancer"] == ["load-balancer"]
     assert jobs["containers"]["metrics_path"] == "/metrics/resource"
     assert jobs["etcd"]["static_configs"][0]["targets"] == ["127.9.9.10:2379"]
+
+
+def test_kubelet_of_a_control_plane_uses_its_own_api_server() -> None:
+    plan_ = planned("stacked-3")
+    assert kubelet_of(plan_, "control-plane-2").api_server == str(plan_.api_servers["control-plane-2"])
+    assert kubelet_of(plan_, "worker-1").api_server == str(plan_.endpoint)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+import msgspec
 import pytest
 import trio
 
@@ -25,12 +26,15 @@ class FakeCluster:
 
     def __init__(self, world: FakeWorld) -> None:
         topology = load_topology("external-3")
+        balancer = msgspec.structs.replace(topology.load_balancer, engine="haproxy", binary="haproxy")
+        topology = msgspec.structs.replace(topology, load_balancer=balancer)
         nodes = list(topology.node_roles)
         self.world = world
         self.plan: Plan = plan(topology, {node: world.address(node) for node in nodes}, cluster_token="t")
         self.cluster = Cluster(SmallWorld(nodes, {node: ["kube-proxy"] for node in nodes}), self.plan)
         self.leader = 1
         self.unready: set[str] = set()
+        self.ejected: set[str] = set()
         self.write_answer = (200, b'{"metadata":{"name":"ha-ready-x"}}')
 
     async def start(self) -> None:
@@ -39,15 +43,20 @@ class FakeCluster:
             await self.serve(node, address.port, partial(self.member, number))
         for node in (*self.plan.api_servers, "load-balancer"):
             await self.serve(node, 6443, self.api_server)
+        await self.serve("load-balancer", 8404, self.statistics, process="statistics")
 
-    async def serve(self, node: str, port: int, handle: Callable[[Request], Response]) -> None:
+    async def serve(self, node: str, port: int, handle: Callable[[Request], Response], process: str = "main") -> None:
         async def main(host: FakeHost, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
             async def answer(request: Request) -> Response:
                 return handle(request)
 
             await http.serve(await host.net.listen(port), answer, task_status=task_status)
 
-        await self.world.start(node, main)
+        await self.world.start(node, main, process=process)
+
+    def statistics(self, _request: Request) -> Response:
+        rows = [f"apiservers,{node},{'DOWN' if node in self.ejected else 'UP'},," for node in self.plan.api_servers]
+        return Response(200, "\n".join(["# pxname,svname,status,check_status,last_chk", *rows]).encode())
 
     def member(self, number: int, _request: Request) -> Response:
         return Response(200, _STATUS % (number, self.leader))
@@ -95,6 +104,11 @@ async def test_cluster_is_not_ready_without_an_etcd_leader(fake: FakeCluster) ->
 async def test_cluster_is_not_ready_without_all_nodes(fake: FakeCluster) -> None:
     fake.unready = {"worker-2"}
     assert "Node worker-2 is not Ready" in await fake.missing()
+
+
+async def test_cluster_is_not_ready_until_the_load_balancer_uses_all_api_servers(fake: FakeCluster) -> None:
+    fake.ejected = {"control-plane-2"}
+    assert "the load balancer does not use control-plane-2" in await fake.missing()
 
 
 async def test_nodes_that_are_off_are_not_required(fake: FakeCluster) -> None:
