@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 import termios
 import tty
@@ -30,6 +31,7 @@ from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
 from ha.metrics import parse
 from ha.report.text import degraded_share, seconds
+from ha.spec.engines import engine_of
 from ha.world import Address
 from ha.world.real.network import LoopbackNetwork
 
@@ -39,6 +41,9 @@ _STARTS_WITHIN_S = 8.0
 """After this time the table is printed, even if the clients of the live view could not start."""
 _REFRESH_S = 0.25
 _RATE_PERIOD_S = 1.0
+_REAL_RATE_PERIOD_S = 5.0
+"""A real API server exports more than 2 MB of metrics, which cost it much processor time."""
+_REQUESTS = re.compile(r"^apiserver_request_total\b.*", re.MULTILINE)
 _SIGNS = {"healthy": ("● ", "green"), "degraded": ("▲ ", "yellow"), "down": ("■ ", "red"), "waiting": ("● ", "dim")}
 _ENTRY_STYLES = {"fault": "red", "undo": "bold", "good": "", "bad": ""}
 
@@ -143,6 +148,9 @@ class _Observed:
             self._members = await status.query_members(self._state)
 
     async def _measure_rate(self, node: str, address: Address) -> None:
+        is_real = engine_of(self._state.shape, "control_plane").is_real
+        if is_real and node in self._rates and trio.current_time() < self._requests[node][0] + _REAL_RATE_PERIOD_S:
+            return
         try:
             async with aclosing(Client(self._net, address)) as client:
                 response = await client.request("GET", "/metrics", timeout_s=_TIMEOUT_S)
@@ -150,8 +158,8 @@ class _Observed:
             self._requests.pop(node, None)
             self._rates.pop(node, None)
             return
-        samples = parse(response.body.decode())
-        now_s, count = trio.current_time(), sum(one.value for one in samples if one.name == "apiserver_request_total")
+        samples = parse("\n".join(_REQUESTS.findall(response.body.decode())))
+        now_s, count = trio.current_time(), sum(one.value for one in samples)
         before_s, before = self._requests.get(node, (now_s, count))
         if count >= before and now_s > before_s:  # a restarted API server counts from zero
             self._rates[node] = (count - before) / (now_s - before_s)
