@@ -6,8 +6,9 @@ that no back-off hides the moment at which the store serves again. The figure is
 acknowledgements around the fault. Then the leader returns. The next fault waits until the store is ready and has
 acknowledged writes without a gap for an election timeout.
 
-When a leader is killed, its connections close. When it is paused, they do not: the other members must wait for an
-election timeout. That timeout is partly random, so only the median of many rounds has a meaning.
+When a leader is killed, its connections close, and a hardened store elects at once. When it is paused, they stay open,
+and the other members must wait for an election timeout. etcd and ``behaviour: upstream`` wait in both cases. That
+timeout is partly random, so only the median of many rounds has a meaning.
 """
 
 from __future__ import annotations
@@ -108,9 +109,9 @@ def _run(spec: Failover, session: Session[_Figures]) -> None:
     real = with_real_etcd(spec.shape, spec.topology)
 
     async def measure(cases: dict[str, FailoverCase]) -> None:
-        """Measure cases with equal timings on one pair of stores."""
+        """Measure cases with equal timings and behaviour on one pair of stores."""
         case = next(iter(cases.values()))
-        place = session.directory / f"{case.etcd_heartbeat_s:g}-{case.etcd_election_s:g}"
+        place = session.directory / f"{case.etcd_heartbeat_s:g}-{case.etcd_election_s:g}-{case.behaviour or 'default'}"
         async with (
             running_cluster(case.shape(spec.shape), place / "ours") as ours,
             running_cluster(case.shape(real), place / "reference") as etcd,
@@ -125,14 +126,14 @@ def _run(spec: Failover, session: Session[_Figures]) -> None:
                 ratio = found[_OURS] / found[_ETCD]
                 session.listener.note(f"ours {found[_OURS]:.0f} ms, etcd {found[_ETCD]:.0f} ms: {ratio:.2f} x")
 
-    for _, group in groupby(sorted(spec.cases, key=_timings), _timings):
+    for _, group in groupby(sorted(spec.cases, key=_settings), _settings):
         cases = {case.title: case for case in group}
         if session.remaining(list(cases)):
             run_steps(measure, cases)
 
 
-def _timings(case: FailoverCase) -> tuple[float, float]:
-    return case.etcd_heartbeat_s, case.etcd_election_s
+def _settings(case: FailoverCase) -> tuple[float, float, str]:
+    return case.etcd_heartbeat_s, case.etcd_election_s, case.behaviour or ""
 
 
 async def _fail_over(up: RunningCluster, case: FailoverCase, every_s: float, random: Random) -> float:
@@ -169,6 +170,7 @@ def _summarize(spec: Failover, session: Session[_Figures]) -> Measured:
             gaps_ms(case.title, _OURS),
             gaps_ms(case.title, _ETCD),
             at_most=None if case.at_most_s is None else 1000 * case.at_most_s,
+            ratio_at_least=case.ratio_at_least,
             ratio_at_most=case.ratio_at_most,
         )
         for case in spec.cases

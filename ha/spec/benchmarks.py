@@ -18,7 +18,7 @@ from ha.spec.engines import engine_of
 from ha.spec.model import Experiment, Topology, Workload
 from ha.spec.override import override_topology
 from ha.spec.problems import Report, report_duplicates
-from ha.spec.vocabulary import MutantName, Name, Period, TimingsPreset
+from ha.spec.vocabulary import Behaviour, MutantName, Name, Period, TimingsPreset
 from ha.spec.workloads import check_workload_fields
 
 MeasureName: TypeAlias = Literal[
@@ -229,23 +229,29 @@ class FailoverCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
     etcd_election_s: Annotated[
         Period, Meta(description="Time without a heartbeat after which a member starts an election.")
     ] = field(name="etcd_election")
+    behaviour: Annotated[Behaviour | None, Meta(description="That of our store. Default: the topology's.")] = None
     at_most_s: Annotated[Period | None, Meta(description="Target: the median of our store.")] = field(
         name="at_most", default=None
     )
     ratio_at_most: Annotated[
         _Factor | None, Meta(description="Target: our median, as a multiple of that of the real etcd.")
     ] = None
+    ratio_at_least: Annotated[
+        _Factor | None, Meta(description="Target: the lowest such multiple, for a store that must not beat etcd.")
+    ] = None
 
     @property
     def title(self) -> str:
-        return f"{self.fault}, {format_duration(self.etcd_heartbeat_s)}/{format_duration(self.etcd_election_s)}"
+        title = f"{self.fault}, {format_duration(self.etcd_heartbeat_s)}/{format_duration(self.etcd_election_s)}"
+        return title if self.behaviour is None else f"{self.behaviour}: {title}"
 
     def shape(self, topology: Topology) -> Topology:
-        """Return the topology with these timeouts."""
+        """Return the topology with these timeouts and this behaviour."""
         timings = msgspec.structs.replace(
             topology.timings, etcd_heartbeat=self.etcd_heartbeat_s, etcd_election=self.etcd_election_s
         )
-        return msgspec.structs.replace(topology, timings=timings, timings_name="explicit")
+        behaviour = self.behaviour or topology.behaviour
+        return msgspec.structs.replace(topology, timings=timings, timings_name="explicit", behaviour=behaviour)
 
 
 class Failover(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):

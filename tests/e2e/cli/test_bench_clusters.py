@@ -35,8 +35,8 @@ measure: failover
 topology: etcd-3
 rounds: 2
 cases:
-  - {fault: kill, etcd_heartbeat: 50ms, etcd_election: 500ms, at_most: 20s, ratio_at_most: 1000000}
-  - {fault: pause, etcd_heartbeat: 50ms, etcd_election: 500ms, at_most: 1ms}
+  - {behaviour: hardened, fault: kill, etcd_heartbeat: 50ms, etcd_election: 500ms, at_most: 20s, ratio_at_most: 1000000}
+  - {behaviour: hardened, fault: pause, etcd_heartbeat: 50ms, etcd_election: 500ms, at_most: 1ms}
 """
 BRING_UP = "measure: bring-up\nrounds: 1\nof: [single-node, etcd-3]\n"
 MEMORY = """
@@ -78,7 +78,7 @@ def test_a_load_balancer_is_compared_with_haproxy(tmp_path: Path) -> None:
 def test_a_failover_is_compared_with_etcd(tmp_path: Path) -> None:
     etcd_binary()  # fails without one
     rows = measured(tmp_path, FAILOVER, 1)
-    kill, pause = rows["kill, 50ms/500ms"], rows["pause, 50ms/500ms"]
+    kill, pause = rows["hardened: kill, 50ms/500ms"], rows["hardened: pause, 50ms/500ms"]
     assert (kill.met, pause.met) == (True, False)
     assert min(*pause.ours_rounds, *pause.reference_rounds) > 400, "only the election timeout reveals a paused leader"
     assert kill.ours < pause.ours, "closed connections reveal a killed leader"
