@@ -25,8 +25,9 @@ from ha.fuzz.tasks import CYCLE, Space
 from ha.fuzz.workers import WorkerLostError, Workers, processes
 from ha.mutants import registry
 from ha.report.fuzz import SearchProgress, steps_section, summary
+from ha.spec.catalogue import resolve
 from ha.spec.engines import engine_of
-from ha.spec.load import load_scenario, load_topology
+from ha.spec.load import load_document, load_scenario, load_topology
 
 _BUDGET_S = 60.0
 
@@ -54,9 +55,9 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
 def fuzz(arguments: argparse.Namespace) -> int:
     if arguments.out is not None and arguments.out.suffix != ".yaml":
         raise CommandError(f"--out: the file name must end in .yaml: {arguments.out}", errors.BAD_INPUT)
-    space = Space(
-        topology=load_topology(arguments.topology, engine=arguments.engine, world="sim"), mutant=arguments.mutant
-    )
+    topology = load_topology(arguments.topology, engine=arguments.engine, world="sim")
+    behaviour = arguments.behaviour or (topology.behaviour if _names_behaviour(arguments.topology) else None)
+    space = Space(topology=topology, mutant=arguments.mutant, behaviour=behaviour)
     _check_mutant(space)
     limits = Limits(
         first_seed=CYCLE * randbelow(2**28) if arguments.seed is None else arguments.seed,
@@ -78,6 +79,13 @@ def fuzz(arguments: argparse.Namespace) -> int:
     else:
         print(*summary(space.topology.name, limits, tally, interrupted=interrupted, command=command), sep="\n")
     return errors.INTERRUPTED if interrupted else _exit_code(tally)
+
+
+def _names_behaviour(name: str) -> bool:
+    """Report whether the file of a topology sets ``behaviour``, and does not leave it to the default."""
+    document = load_document(resolve(name, kinds=["topology"]))
+    written = document.references.get("topology", document)
+    return any(field in written.lines for field in ("behaviour", "topology.behaviour"))
 
 
 def _check_mutant(space: Space) -> None:

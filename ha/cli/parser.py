@@ -244,6 +244,11 @@ def _fuzz(commands: _Commands[argparse.ArgumentParser]) -> None:
         "--engine", choices=get_args(Engine), help="what implements the store (default: the topology's)"
     )
     parser.add_argument(
+        "--behaviour",
+        choices=get_args(Behaviour),
+        help="search only this one (default: the one that the topology sets; else both, or hardened with --mutant)",
+    )
+    parser.add_argument(
         "--out", type=Path, metavar="FILE", help="where to write the failure (default: repro-SEED.yaml)"
     )
     _json(parser)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from typing import get_args
+
 from msgspec.structs import replace
 
 from ha.fuzz.paths import Path, Step
 from ha.fuzz.shapes import SOON_COMPACTED, draw_topology, pick, unit_s
 from ha.fuzz.tasks import CYCLE, Space
 from ha.spec import Experiment, Internal, Scenario, Topology, Workload
+from ha.spec.vocabulary import Behaviour
 from ha.world import Random
 
 _CLAIM = (
@@ -32,7 +35,7 @@ def draw_root(space: Space, seed: int) -> Path:
     """Return the root of a seed's tree: a cluster, its clients, and one step without faults."""
     random = Random(f"{seed}/past")
     alone = is_store_alone(space, seed)
-    topology = draw_topology(random, space.topology, alone=alone)
+    topology = replace(draw_topology(random, space.topology, alone=alone), behaviour=_draw_behaviour(space, seed))
     is_broad = seed % CYCLE == 0
     if is_broad and alone:
         topology = replace(
@@ -40,7 +43,9 @@ def draw_root(space: Space, seed: int) -> Path:
         )
     is_small = is_broad or seed % 4 < 2
     if is_small and topology.timings_name == "explicit":  # etcd must time out before API servers and clients do
-        topology = replace(topology, timings=replace(topology.timings, store_request_timeout=1.5, client_timeout=2.0))
+        store_s = 1.5 if topology.is_hardened else 5.0  # upstream: etcd's own timeout, which small buffers shorten
+        timings = replace(topology.timings, store_request_timeout=store_s, client_timeout=2.0)
+        topology = replace(topology, timings=timings)
     workloads = _store_clients(random, is_broad=is_broad) if alone else _api_clients(random, is_scaled=seed % 2 == 1)
     internals: list[Internal] = ["monitors", "small-buffers"] if is_small else ["monitors"]
     if seed % 3:
@@ -60,6 +65,12 @@ def draw_root(space: Space, seed: int) -> Path:
         name=experiment.name, topology=topology, experiment=experiment, world="sim", seed=seed, mutant=space.mutant
     )
     return Path(base_scenario=base, steps=(Step(seed=0, length_s=4 * unit_s(topology)),))
+
+
+def _draw_behaviour(space: Space, seed: int) -> Behaviour:
+    """Use a separate random stream, so that a seed has the same cluster and clients with either behaviour."""
+    drawn: Behaviour = Random(f"{seed}/behaviour").choice(get_args(Behaviour))
+    return space.behaviour or ("hardened" if space.mutant else drawn)
 
 
 def _store_clients(random: Random, *, is_broad: bool) -> list[Workload]:

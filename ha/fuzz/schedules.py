@@ -106,6 +106,9 @@ class Schedules:
             lost.append(self._random.choice(topology.names("control-plane")))
         # A component that was killed repeatedly may wait for its longest back-off.
         within_s = timings.container_backoff_max + 2 * timings.lease_duration + 20 * timings.etcd_election + 10.0
+        if not topology.is_hardened and not topology.store_alone:
+            # API servers use a frozen member until a keepalive fails. Only then do the components stop losing Leases.
+            within_s += timings.etcd_keepalive + timings.etcd_keepalive_timeout
         core = Liveness(core=[node for node in topology.node_roles if node not in lost], within_s=round(within_s, 6))
         with_core = replace(path, liveness=core)
         kinds: list[tuple[int, FaultName]] = [*_LOSSES, (1, "partition")]

@@ -237,6 +237,7 @@ def repro(seed: int, shrunk: Shrunk) -> str:
     judged = shrunk.judged
     comment = [
         f"Found by ha fuzz, seed {seed}: {judged.verdict} ({', '.join(judged.kinds)}).",
+        f"Behaviour: {shrunk.scenario.topology.behaviour}.",
         judged.reason,
         f"Digest of the trace: {judged.digest}" if shrunk.tried else "This case was not shrunk.",
     ]

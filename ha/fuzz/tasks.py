@@ -9,6 +9,7 @@ import msgspec
 from ha.fuzz.paths import Path
 from ha.history.result import Verdict
 from ha.spec import MutantName, Scenario, Topology
+from ha.spec.vocabulary import Behaviour
 
 CYCLE = 5
 """Seeds form cycles of this length. A search starts with a cycle, unless the user chooses the first seed.
@@ -26,6 +27,8 @@ class Space(msgspec.Struct, frozen=True, kw_only=True):
     """The largest cluster. Every case has its engine."""
     mutant: MutantName | None = None
     """A bug that is planted in every case."""
+    behaviour: Behaviour | None = None
+    """None: each seed draws one. With a mutant it is hardened, because some break code that only runs there."""
 
 
 class CaseResult(msgspec.Struct, frozen=True, kw_only=True):

@@ -7,6 +7,8 @@ from typing import get_args
 
 import pytest
 
+from ha.cli import fuzz
+from ha.cli.main import main
 from ha.experiment.steering import stages
 from ha.fuzz.cases import draw_root
 from ha.fuzz.schedules import Schedules
@@ -40,6 +42,35 @@ def test_every_case_survives_a_round_trip_through_a_file(name: str, tmp_path: Pa
         check_overridden(case, load_scenario(file))
 
 
+@pytest.mark.parametrize(
+    ("line", "options", "expected"),
+    [
+        ("", [], {"upstream", "hardened"}),
+        ("", ["--behaviour", "upstream"], {"upstream"}),
+        ("behaviour: upstream", [], {"upstream"}),
+        ("behaviour: upstream", ["--behaviour", "hardened"], {"hardened"}),
+        ("", ["--mutant", "apply-twice"], {"hardened"}),
+        ("", ["--mutant", "stale-read", "--behaviour", "upstream"], {"upstream"}),
+    ],
+)
+def test_a_seed_draws_the_behaviour_unless_it_is_fixed(
+    line: str, options: list[str], expected: set[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    drawn = set()
+
+    async def search(space: Space, *_: object) -> None:
+        drawn.update(draw_root(space, seed).base_scenario.topology.behaviour for seed in range(10))
+
+    monkeypatch.setattr(fuzz, "_search", search)
+    file = tmp_path / "store.yaml"
+    file.write_text(
+        "apiVersion: ha/v1\nkind: Topology\nname: store\nnodes: [{role: etcd, count: 3}]\n"
+        f"etcd: {{topology: external}}\n{line}\n"
+    )
+    main(["fuzz", str(file), "--out", str(tmp_path / "repro.yaml"), *options])
+    assert drawn == expected
+
+
 def test_no_case_is_larger_than_the_topology_or_wipes_a_majority() -> None:
     largest = load_topology("external-3")
     for case in _drawn("external-3", 50):
@@ -55,6 +86,9 @@ def test_cases_vary_in_every_respect() -> None:
     workloads = {workload.type for case in drawn for workload in case.experiment.workloads}
     assert workloads == {"register", "create", "deployment", "store", "lock", "put", "churn", "query", "watch"}
     assert {case.topology.timings_name for case in drawn} == {"fast", "explicit", "upstream"}
+    for is_alone in (True, False):
+        behaviours = {case.topology.behaviour for case in drawn if case.topology.store_alone == is_alone}
+        assert behaviours == {"upstream", "hardened"}
     assert {case.topology.count(case.topology.etcd_role) for case in drawn} == {1, 2, 3}
     assert {fault.target.component for fault in faults} >= {None, "etcd", "kube-scheduler", "kubelet"}
     assert any(fault.target.select.startswith("worker-") and (fault.for_s or 0) > 10 for fault in faults)

@@ -17,7 +17,7 @@ VISIBLE = {"precondition-dropped"}
 
 _ETCD, _STACKED = (
     replace(shape, timings=replace(shape.timings, etcd_heartbeat=0.05, etcd_election=0.25, container_backoff_max=1.0))
-    for shape in map(load_topology, ("etcd-3", "stacked-3"))
+    for shape in (load_topology(name, behaviour="hardened") for name in ("etcd-3", "stacked-3"))
 )
 _COMPACTING = replace(
     _ETCD, etcd=replace(_ETCD.etcd, snapshot_count=4), timings=replace(_ETCD.timings, client_timeout=2.0)
@@ -139,6 +139,14 @@ def test_a_monitor_also_reports_a_mutant(
     monkeypatch.setattr(final, "LIMIT_S", 1.0)
     result = _run(name, _STACKED if workloads == _CHURN else _ETCD, workloads, *faults, monitors=True)
     assert "monitors" in result.convicted_by
+
+
+@pytest.mark.parametrize("mutant", [None, "skip-fsync", "stale-read"])
+def test_the_monitors_also_check_the_upstream_behaviour(mutant: MutantName | None) -> None:
+    restart = Fault(fault="restart", target=_LEADER, at_s=1.2)
+    topology = replace(_ETCD, behaviour="upstream")
+    result = _run(mutant, topology, _FEW, replace(_CUT, every_s=None), restart, monitors=True, duration_s=2)
+    assert "monitors" in result.convicted_by if mutant else result.verdict == "pass", result.reason
 
 
 @pytest.mark.parametrize("mutant", [None, "binding-forgotten", "list-after-cache-timeout"])

@@ -22,6 +22,7 @@ topology:
     load_balancer_check: 250ms
     store_request_timeout: 1.5s
     client_timeout: 2s
+  behaviour: hardened
 experiment:
   name: admitted-by-snapshot
   claim: >-

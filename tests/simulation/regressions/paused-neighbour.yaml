@@ -11,6 +11,7 @@ topology:
     - {role: etcd, count: 3}
   etcd: {topology: external}
   timings: fast
+  behaviour: hardened
 experiment:
   name: paused-neighbour
   claim: A killed kubelet starts again while an etcd process on its node is paused.

@@ -11,6 +11,7 @@ topology:
     - {role: etcd, count: 2}
   etcd: {topology: external, snapshot_count: 20}
   timings: {preset: fast, etcd_heartbeat: 50ms, etcd_election: 250ms, load_balancer_check: 250ms}
+  behaviour: hardened
 experiment:
   name: two-flipped-bits
   claim: >-

@@ -12,6 +12,7 @@ topology:
     - {role: etcd, count: 3}
   etcd: {topology: external, snapshot_count: 20}
   timings: {preset: fast, etcd_heartbeat: 50ms, etcd_election: 250ms, load_balancer_check: 250ms}
+  behaviour: hardened
 experiment:
   name: watch-from-the-future
   claim: A watch that resumes at a revision that its member does not have yet receives no event twice.
