@@ -91,23 +91,31 @@ class Settler:
             await self._hold(faults, lambda _since_s: True)
             await self._wait_ready()
         await self._wait_redundant()
-        await self._hold(last, self._is_settled)
+        has_recovered = await self._hold(last, self._is_settled)
         await trio.sleep(self._rule.slow_s)  # the checkers need requests that meet the repaired machine
-        await self._wait(self._are_writes_calm, self._rule.resume_s_max)
+        if not has_recovered:
+            await self._wait(self._are_writes_calm, self._rule.resume_s_max)
 
-    async def _hold(self, faults: Sequence[Fault], is_over: Callable[[float], bool]) -> None:
-        """Inject faults, and undo them when `is_over`, which gets the time at which the last one took effect."""
+    async def _hold(self, faults: Sequence[Fault], is_over: Callable[[float], bool]) -> bool:
+        """Inject faults, and undo them when `is_over`, which gets the time at which the last one took effect.
+
+        Returns whether writes had recovered by then.
+        """
         planned = len(self._injections()) + len(faults)
+        has_recovered = False
 
         async def end() -> None:
+            nonlocal has_recovered
             await self._wait(lambda: len(self._injections()) == planned, inf)
             since_s = max(one.at_s + one.took_s for one in self._injections())
             await self._wait(lambda: is_over(since_s), inf)
+            has_recovered = self._are_writes_calm()
             self._injector.end()
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(end)
             await self._injector.run(faults, load_s=inf)
+        return has_recovered
 
     async def _wait_redundant(self) -> None:
         """A load balancer readmits an API server some checks after it is ready."""
