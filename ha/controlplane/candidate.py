@@ -23,7 +23,7 @@ from ha.world import Address, Credentials, Host, with_tls
 
 
 class CandidateConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The defaults are those of Kubernetes. `api_server` is the ``ip:port`` of the API server on the same node."""
+    """The Lease has the defaults of Kubernetes. `api_server` is the ``ip:port`` of the API server on the same node."""
 
     name: str
     api_server: str
@@ -33,7 +33,10 @@ class CandidateConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, k
     lease_duration_s: float = 15.0
     lease_renew_deadline_s: float = 10.0
     lease_retry_period_s: float = 2.0
+    lease_renews_optimistically: bool = False
+    """See `LeaderElector`."""
     client_timeout_s: float = 2.0
+    """Requests for the Lease get at most half of the renew deadline, as in client-go."""
 
 
 class Candidate(Protocol):
@@ -75,6 +78,7 @@ async def run_candidate(
         lease_duration_s=config.lease_duration_s,
         renew_deadline_s=config.lease_renew_deadline_s,
         retry_period_s=config.lease_retry_period_s,
+        renews_optimistically=config.lease_renews_optimistically,
     )
     client = KubeClient(
         net, server, user_agent=lease_name, timeout_s=config.client_timeout_s, may_write=elector.holds_lease

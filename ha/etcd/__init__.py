@@ -17,7 +17,8 @@ Read it in this order:
     member          the process
 
 The client is `client` (failover), `endpoints` (which member to try first), `client_watch` and `responses` (decodes
-JSON). `real_etcd` runs the real etcd in place of our member.
+JSON). `round_robin` and `connections` are the client of upstream's API server. `real_etcd` runs the real etcd in
+place of our member.
 """
 
 SERVING, REFUSED = "serving clients", "refused to start"

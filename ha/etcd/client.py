@@ -1,5 +1,7 @@
 """A client of etcd's v3 API over HTTP/JSON, for our members and for the gateways of the real etcd.
 
+The testbed's instruments use it, and the API server with ``behaviour: hardened``. `ha.etcd.round_robin` is upstream's.
+
 **Timeout.** No call takes longer than `timeout_s`. If a member refuses, has no leader or does not respond, the client
 tries the next one. With several members an attempt gets only its share of the time. A paused member accepts connections
 but never responds; it costs a fraction of the timeout, not all of it.
@@ -28,7 +30,7 @@ leader ends the stream (``hasleader``).
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from typing import NoReturn, TypeAlias, TypeVar
 
 import msgspec
@@ -204,8 +206,7 @@ class EtcdClient:
 
     # Watches
 
-    @asynccontextmanager
-    async def watch(
+    def watch(
         self,
         key: bytes,
         range_end: bytes = b"",
@@ -214,7 +215,7 @@ class EtcdClient:
         prev_kv: bool = False,
         progress_notify: bool = False,
         filters: Sequence[Filter] = (),
-    ) -> AsyncIterator[WatchReader]:
+    ) -> AbstractAsyncContextManager[WatchReader]:
         """Watch a key or a range from a revision on (0: the next one): an async iterator of `WatchBatch`.
 
         Iteration ends with CompactedError, or with EtcdUnavailableError if the member or the connection is lost. Then
@@ -229,6 +230,10 @@ class EtcdClient:
             progress_notify=True,
             filters=list(filters),
         )
+        return self._watch(request, progress_notify=progress_notify)
+
+    @asynccontextmanager
+    async def _watch(self, request: WatchCreateRequest, *, progress_notify: bool) -> AsyncIterator[WatchReader]:
         async with AsyncExitStack() as stack:
 
             async def attempt(endpoint: Endpoint, timeout_s: float) -> WatchReader:
@@ -243,7 +248,7 @@ class EtcdClient:
         body = _encode(request)
 
         async def attempt(endpoint: Endpoint, timeout_s: float) -> T:
-            return _decode(kind, await endpoint.request("POST", path, body, timeout_s=timeout_s))
+            return decode_http(kind, await endpoint.request("POST", path, body, timeout_s=timeout_s))
 
         return await self._with_failover(attempt, idempotent=idempotent)
 
@@ -299,10 +304,11 @@ class EtcdClient:
             response = await http.request("POST", path, body=_encode(request), timeout_s=self._timeout_s)
         except HttpError as error:
             raise EtcdUnavailableError(UNAVAILABLE, f"{address}: {error}", definite=error.definite) from error
-        return _decode(kind, response)
+        return decode_http(kind, response)
 
 
-def _decode(kind: type[T], response: Response) -> T:
+def decode_http(kind: type[T], response: Response) -> T:
+    """Raises EtcdError for an error response."""
     if response.status != 200:
         raise decode_error(response.status, response.body)
     return decode_response(kind, response.body)

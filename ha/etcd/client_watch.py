@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from contextlib import AsyncExitStack
+from math import inf
 
 import msgspec
 import trio
@@ -49,6 +51,11 @@ class WatchReader:
         self.sends_progress = period_s > 0
         """Whether the member sends progress notifications periodically."""
         self._silence_s = max(_SILENT_PERIODS * period_s, _SILENCE_MIN_S) if self.sends_progress else _PROBE_EVERY_S
+        self._on_data: Callable[[], None] = endpoint.record_response
+
+    def ignore_silence(self, *, on_data: Callable[[], None]) -> None:
+        """Leave it to the caller to detect a dead member."""
+        self._silence_s, self._on_data = inf, on_data
 
     async def wait_created(self) -> None:
         """Wait until the member has confirmed the watch. Raises EtcdError when it refuses."""
@@ -100,7 +107,7 @@ class WatchReader:
                     piece = await anext(self._response, b"")
                     if not piece:
                         raise EtcdUnavailableError(UNAVAILABLE, f"{self.address} ended the watch", definite=True)
-                    self._endpoint.record_response()
+                    self._on_data()
                     return piece
             except HttpError as error:
                 self._endpoint.record_failure()

@@ -14,6 +14,7 @@ import trio
 from ha.http import Client, HttpError, Response
 from ha.world import Address, Dialler, Stream
 
+_IDLE_MAX = 64
 _SLOW_TIMEOUTS = 3
 """How long a member counts as slow after an attempt timed out, as a multiple of the request timeout."""
 
@@ -27,7 +28,7 @@ class Endpoint:
 
     def __init__(self, net: Dialler, address: Address, *, patience_s: Callable[[], float]) -> None:
         self.address = address
-        self.http = Client(self, address, max_idle=64)
+        self.http = Client(self, address, max_idle=_IDLE_MAX)
         self.responded_s = -inf
         self.failed_s = -inf
         self.timed_out_s = -inf
@@ -85,6 +86,11 @@ class Endpoint:
         finally:
             del self._waiting[scope]
         raise UnresponsiveError(f"{self.address} stopped responding")
+
+    async def close_idle(self) -> None:
+        """Use new sockets for later requests."""
+        old, self.http = self.http, Client(self, self.address, max_idle=_IDLE_MAX)
+        await old.aclose()
 
     async def is_alive(self) -> bool:
         """Probe the member with a cheap request, for half the time of an attempt."""

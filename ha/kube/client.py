@@ -6,8 +6,12 @@ repeated. The connection pool reconnects automatically.
 
 The hardest failure is a server that stops responding without closing its connections, because it is paused or behind a
 load balancer that keeps them open. Plain requests end after `timeout_s`, and a watch after the timeout that it
-requested. The first task that notices can call `reset`, which ends every watch of this client. The kubelet does so when
-its heartbeat fails, as upstream's does.
+requested. The first task that notices can call `reset`, which ends every watch of this client. The hardened kubelet
+does so when its heartbeat fails.
+
+client-go has one HTTP/2 connection. It pings after 30 s of silence, and closes the connection 15 s later
+(apimachinery, ``util/net/http.go``). HTTP/1.1 has no ping. With `read_idle_s`, every watch asks the server to end it
+after that time. If the end is late by half that time, the client resets itself.
 """
 
 from __future__ import annotations
@@ -16,6 +20,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from math import ceil, inf
 from typing import Any, Literal, NamedTuple, TypeAlias
 from urllib.parse import urlencode
 
@@ -98,11 +103,13 @@ class KubeClient:
         user_agent: str,
         timeout_s: float,
         may_write: Callable[[], bool] = lambda: True,
+        read_idle_s: float | None = None,
     ) -> None:
         self.server = server
         self._net = net
         self._timeout_s = timeout_s
         self._may_write = may_write
+        self._read_idle_s = read_idle_s
         self._headers = {"user-agent": user_agent, "accept": _JSON}
         self._http = Client(net, server, headers=self._headers, max_idle=_IDLE_MAX)
         self._watches: set[trio.CancelScope] = set()
@@ -234,8 +241,10 @@ class KubeClient:
         field_selector: str = "",
         timeout_s: float,
     ) -> AsyncIterator[Watch]:
-        """Watch changes after a resource version, for `timeout_s` (rounded up to whole seconds)."""
-        seconds = max(1, -int(-timeout_s // 1))
+        """Watch changes after a resource version, for at most `timeout_s` (rounded up to whole seconds)."""
+        idle_s = self._read_idle_s
+        seconds = max(1, ceil(min(timeout_s, idle_s or inf)))
+        deadline_s = trio.current_time() + seconds + (idle_s / 2 if idle_s else self._timeout_s + _WATCH_SLACK_S)
         query = {
             "watch": "true",
             "allowWatchBookmarks": "true",
@@ -245,7 +254,7 @@ class KubeClient:
             "fieldSelector": field_selector,
         }
         target = _with_query(kind.path(namespace), query)
-        with trio.move_on_after(seconds + self._timeout_s + _WATCH_SLACK_S) as scope:
+        with trio.move_on_at(deadline_s) as scope:
             self._watches.add(scope)
             try:
                 async with self._http.stream("GET", target, connect_timeout_s=self._timeout_s) as response:
@@ -256,6 +265,8 @@ class KubeClient:
             finally:
                 self._watches.discard(scope)
         if scope.cancelled_caught:
+            if idle_s and trio.current_time() >= deadline_s:
+                await self.reset()
             raise ConnectionLost(f"watch of {kind.plural} at {self.server}: silent beyond its timeout, or reset")
 
     async def _call(

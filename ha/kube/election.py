@@ -45,6 +45,9 @@ class LeaderElector:
 
     The timeout of `client` should be a fraction of `renew_deadline_s` (upstream: half). Otherwise one lost response
     costs the leadership.
+
+    `renews_optimistically`: as in client-go since 1.30, the leader updates the Lease without reading it, and reads it
+    only if that fails. The retry period then counts from the start of a failed attempt.
     """
 
     def __init__(
@@ -57,6 +60,7 @@ class LeaderElector:
         lease_duration_s: float = 15.0,
         renew_deadline_s: float = 10.0,
         retry_period_s: float = 2.0,
+        renews_optimistically: bool = False,
     ) -> None:
         if not lease_duration_s > renew_deadline_s > retry_period_s * _JITTER > 0:
             raise ValueError("leader election: lease duration > renew deadline > 1.2 x retry period must hold")
@@ -71,6 +75,8 @@ class LeaderElector:
         self._lease_duration_s = lease_duration_s
         self._renew_deadline_s = renew_deadline_s
         self._retry_period_s = retry_period_s
+        self._renews_optimistically = renews_optimistically
+        self._observed_meta: Object = {}
         self._observed: Object = {}
         self._observed_at = -float("inf")
         self._renewed_at = -float("inf")
@@ -109,7 +115,7 @@ class LeaderElector:
         started_s = trio.current_time()
         while True:
             with trio.move_on_after(self._renew_deadline_s):
-                if await self._try_acquire_or_renew():
+                if await self._try(self._acquire_or_renew):
                     self.leading = True
                     return
             is_starting = not self.holder and trio.current_time() - started_s < _START_S
@@ -119,15 +125,30 @@ class LeaderElector:
     async def _renew_until_lost(self) -> None:
         while True:
             with trio.move_on_after(self._renew_deadline_s) as scope:
-                while not await self._try_acquire_or_renew():
-                    await trio.sleep(self._retry_period_s)
+                await self._renew()
             if scope.cancelled_caught:
                 return
             await trio.sleep(self._retry_period_s)
 
-    async def _try_acquire_or_renew(self) -> bool:
+    async def _renew(self) -> None:
+        while True:
+            begun_s = trio.current_time()
+            if self._renews_optimistically and self.holder == self._identity and await self._try(self._update):
+                return
+            if await self._try(self._acquire_or_renew):
+                return
+            since_s = begun_s if self._renews_optimistically else trio.current_time()
+            await trio.sleep_until(since_s + self._retry_period_s)
+
+    async def _update(self) -> bool:
+        requested_at = trio.current_time()
+        self._observe(await self._client.update(LEASE, self._lease(self._observed_meta, self._observed)))
+        self._renewed_at = requested_at
+        return True
+
+    async def _try(self, attempt: Callable[[], Awaitable[bool]]) -> bool:
         try:
-            return await self._acquire_or_renew()
+            return await attempt()
         except (ApiError, HttpError) as error:
             self._host.log("leader election: request failed", lease=self._name, error=str(error))
             return False
@@ -154,7 +175,7 @@ class LeaderElector:
         return True
 
     def _observe(self, lease: Object) -> None:
-        self._observed = lease.get("spec") or {}
+        self._observed_meta, self._observed = lease["metadata"], lease.get("spec") or {}
         self._observed_at = trio.current_time()
         self.observed.set()
         self.holder = self._observed.get("holderIdentity") or ""

@@ -8,7 +8,10 @@ from typing import TYPE_CHECKING, Any
 from ha.cluster.manifests import PROXY_DAEMON_SET
 from ha.cluster.ports import API_SERVER
 from ha.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
+from ha.etcd.connections import Keepalive
+from ha.etcd.round_robin import READ_TIMEOUT_S
 from ha.kube.client import KubeClient
+from ha.spec.timings import Timings, nearest_preset, time_factor
 from ha.system.engine import Engine, Launch
 from ha.world import Address, Host
 
@@ -41,6 +44,11 @@ class ControlPlane(Engine["Plan"]):
         return []
 
 
+def time_scale(timings: Timings) -> float:
+    """Return the factor for durations that are constants in upstream's programs."""
+    return time_factor("upstream", nearest_preset(timings))
+
+
 def etcd_servers(plan: Plan, node: str) -> list[Address]:
     """Return the members that the API server of a node uses."""
     if node in plan.members:
@@ -55,7 +63,8 @@ def _api_server(plan: Plan, node: str) -> apiserver.Config:
     endpoints = etcd_servers(plan, node)
     first = list(plan.api_servers).index(node) % len(endpoints)  # hardened: each prefers another member
     endpoints = endpoints[first:] + endpoints[:first]
-    tls = plan.certificates.of(node, "kube-apiserver")
+    tls, timings = plan.certificates.of(node, "kube-apiserver"), plan.topology.timings
+    keepalive = Keepalive(idle_s=timings.etcd_keepalive, timeout_s=timings.etcd_keepalive_timeout)
     return apiserver.Config(
         name=node,
         etcd=[str(address) for address in endpoints],
@@ -65,14 +74,16 @@ def _api_server(plan: Plan, node: str) -> apiserver.Config:
         etcd_tls=plan.certificates.of(node, "kube-apiserver-etcd-client"),
         endpoint=str(plan.endpoint),
         daemon_sets=[PROXY_DAEMON_SET],
-        store_request_timeout_s=plan.topology.timings.store_request_timeout,
-        pod_eviction_toleration_s=plan.topology.timings.pod_eviction_toleration,
+        etcd_keepalive=None if plan.topology.is_hardened else keepalive,
+        time_scale=time_scale(timings),
+        store_request_timeout_s=timings.store_request_timeout,
+        pod_eviction_toleration_s=timings.pod_eviction_toleration,
     )
 
 
 def _candidate(plan: Plan, node: str, component: str) -> dict[str, Any]:
     """The settings that all components with leader election have."""
-    timings = plan.topology.timings
+    timings, is_hardened = plan.topology.timings, plan.topology.is_hardened
     return {
         "name": node,
         "api_server": str(plan.api_servers[node]),
@@ -80,7 +91,9 @@ def _candidate(plan: Plan, node: str, component: str) -> dict[str, Any]:
         "lease_duration_s": timings.lease_duration,
         "lease_renew_deadline_s": timings.lease_renew_deadline,
         "lease_retry_period_s": timings.lease_retry_period,
-        "client_timeout_s": timings.client_timeout,
+        "lease_renews_optimistically": not is_hardened,
+        # Upstream's components set no timeout, so the API server's applies.
+        "client_timeout_s": timings.client_timeout if is_hardened else READ_TIMEOUT_S * time_scale(timings),
     }
 
 

@@ -22,8 +22,8 @@ Guarantees:
 
 * An acknowledged write is durable. Every later get or list without a resourceVersion sees it.
 * A write of unknown outcome fails with 504 or 500. The server does not retry it.
-* If the store fails, requests that need it fail within `Config.store_request_timeout_s`. Cached reads
-  (``resourceVersion=0``) and open watches continue.
+* If the store fails, requests that need it fail at a deadline: upstream's, or else `Config.store_request_timeout_s`.
+  Cached reads (``resourceVersion=0``) and open watches continue.
 * Any number of servers work on one store, with equal roles. Transactions on the store coordinate compaction, bootstrap
   and allocation.
 """
@@ -44,7 +44,7 @@ from ha.controlplane.apiserver.bootstrap import SystemObjects
 from ha.controlplane.apiserver.cache import WatchCache
 from ha.controlplane.apiserver.definitions import Definitions
 from ha.controlplane.apiserver.handlers import Handlers
-from ha.controlplane.apiserver.health import Health
+from ha.controlplane.apiserver.health import Health, UpstreamHealth
 from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.registry import Registry
 from ha.controlplane.apiserver.served import ServedKinds
@@ -53,6 +53,8 @@ from ha.controlplane.apiserver.store import Store, StoreClient, compact_periodic
 from ha.controlplane.apiserver.strategies import make_strategies
 from ha.controlplane.apiserver.watching import Watches
 from ha.etcd.client import EtcdClient
+from ha.etcd.connections import Keepalive
+from ha.etcd.round_robin import RoundRobinClient
 from ha.kube import schemas
 from ha.kube.kinds import CLUSTER_ROLE, Object
 from ha.world import Address, Credentials, Host, with_tls
@@ -76,6 +78,10 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     tls: Credentials | None = None
     """For its port and for kubelets. None: no TLS."""
     etcd_tls: Credentials | None = None
+    etcd_keepalive: Keepalive | None = None
+    """With it, the server has upstream's etcd client and health checks. None: the hardened ones."""
+    time_scale: float = 1.0
+    """The factor for the durations that upstream's client and health checks have as constants."""
     store_request_timeout_s: float = 5.0
     store_probe_period_s: float = 0.5
     store_probe_window_s: float = 1.5
@@ -97,12 +103,14 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Run until cancelled. Started when the server listens; ``/readyz`` reports when it is ready."""
-    net = with_tls(host.net, config.etcd_tls)
     endpoints = [Address.parse(text) for text in config.etcd]
-    async with (
-        aclosing(EtcdClient(net, endpoints, timeout_s=config.store_request_timeout_s)) as client,
-        trio.open_nursery() as nursery,
-    ):
+    if config.etcd_keepalive is None:
+        client = EtcdClient(with_tls(host.net, config.etcd_tls), endpoints, timeout_s=config.store_request_timeout_s)
+    else:
+        client = RoundRobinClient(
+            host, endpoints, tls=config.etcd_tls, keepalive=config.etcd_keepalive, time_scale=config.time_scale
+        )
+    async with aclosing(client), trio.open_nursery() as nursery:
         nursery.start_soon(client.run)
         await run(host, config, client, task_status=task_status)
 
@@ -131,7 +139,8 @@ async def run(
     system_objects = SystemObjects(
         registry, host, service_cidr=service_cidr, endpoint=endpoint, daemon_sets=config.daemon_sets
     )
-    health = Health(store, cache, period_s=config.store_probe_period_s, window_s=config.store_probe_window_s)
+    make_health = Health if config.etcd_keepalive is None else partial(UpstreamHealth, time_scale=config.time_scale)
+    health = make_health(store, cache, period_s=config.store_probe_period_s, window_s=config.store_probe_window_s)
     served = ServedKinds(strategies, cache, address=f"{host.address}:{config.port}")
     definitions = Definitions(registry, cache, served, host.log)
     access = AccessControl(cache, reader, health, Tokens(cache, reader, host.wall_clock), secure=config.secure)

@@ -1,7 +1,6 @@
 """The HTTP handler of the API server: routing, access, limits, metrics, and a Status for every error.
 
-A request other than a watch has a timeout of `_REQUEST_TIMEOUT_S`, as upstream. The timeout of the store is much
-shorter.
+A request other than a watch has a timeout of `_REQUEST_TIMEOUT_S`, as upstream. The client of the store has its own.
 
 Above `_IN_FLIGHT_MAX` concurrent requests the server responds with 429. Kubelets, the control plane and all other users
 are counted separately, so a flood of requests cannot crowd out heartbeats and leader elections. As upstream,
@@ -136,7 +135,7 @@ class Server:
                 request = rewrite_watch(request)
             path = request.path
             if path.startswith(("/readyz", "/livez", "/healthz")):
-                return self._health.respond(path, request.query)
+                return await self._health.handle(request)
             user = await self._access.authenticate(request)
             route = await self._resolve(path, user)
             if route is None:

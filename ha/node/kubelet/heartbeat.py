@@ -2,7 +2,10 @@
 
 A heartbeat must succeed whenever any API server is available. So it has its own client, every attempt has a timeout,
 and after a failure the next attempt opens a new connection. The old one may lead to a paused API server behind the
-load balancer. A connection failure also resets the kubelet's other client, whose watches may hang on the same server.
+load balancer. The hardened kubelet then also resets its other client, whose watches may hang on the same server.
+
+Deviation: upstream's kubelet sends everything over one HTTP/2 connection. Its heartbeats stay on a paused API server
+until a ping fails (45 s), and on an API server without etcd until that server exits.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ class NodeLease:
         *,
         host: Host,
         node: Callable[[], Object | None],
-        on_connection_failure: Callable[[], Awaitable[None]],
+        on_connection_failure: Callable[[], Awaitable[None]] | None,
     ) -> None:
         self.renewals = 0
         self.failures = 0
@@ -70,7 +73,7 @@ class NodeLease:
             self._lease = None
             self._host.log("node lease not renewed", error=str(error))
             await self._client.reset()
-            if isinstance(error, HttpError):
+            if isinstance(error, HttpError) and self._on_connection_failure is not None:
                 await self._on_connection_failure()
             return False
         self.renewals += 1

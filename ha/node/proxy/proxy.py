@@ -48,6 +48,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     sync_period_s: float = 30.0
     """Retry interval after a failed update. After twice this time, the proxy reports itself unhealthy."""
     client_timeout_s: float = 2.0
+    read_idle_s: float | None = None
+    """See `ha.kube.client`. None: a silent watch ends by its own timeout."""
 
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -66,7 +68,9 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
 class Proxy:
     def __init__(self, host: Host, config: Config) -> None:
         net, server = with_tls(host.net, config.tls), Address.parse(config.api_server)
-        self._client = client = KubeClient(net, server, user_agent="kube-proxy", timeout_s=config.client_timeout_s)
+        self._client = client = KubeClient(
+            net, server, user_agent="kube-proxy", timeout_s=config.client_timeout_s, read_idle_s=config.read_idle_s
+        )
         self._host = host
         self._config = config
         self._forwarder = Forwarder(host)

@@ -14,7 +14,8 @@ from ha.world.copying import copy_streams
 from ha.world.sim.tls import encode_hello, verify_hello
 from ha.world.sim.wire import WINDOW_BYTES, Pipe, Wire
 
-BACKLOG = 128
+BACKLOG = 1024
+"""As in the real world."""
 _FIRST_PORT, _PORTS = 32768, 28232
 """The range of ephemeral ports, as on Linux."""
 _Verify: TypeAlias = Callable[[bytes], Identity | None]
