@@ -13,7 +13,7 @@ from itertools import count
 import trio
 
 from ha import metrics
-from ha.bench.clusters import RunningCluster, run_steps, running_cluster
+from ha.bench.clusters import RunningCluster, run_steps, running_cluster, versions_of
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
 from ha.concurrency import gather
 from ha.http import Client
@@ -130,9 +130,10 @@ def _run(spec: Api, session: Session[_Rates]) -> None:
     run_steps(main)
 
 
-def _summarize(_spec: Api, session: Session[_Rates]) -> Measured:
+def _summarize(spec: Api, session: Session[_Rates]) -> Measured:
     return Measured(
-        rows=[row(case, "ops/core s", *zip(*session.figures(case), strict=True)) for case in session.measured]
+        rows=[row(case, "ops/core s", *zip(*session.figures(case), strict=True)) for case in session.measured],
+        versions=versions_of([spec.shape]),
     )
 
 

@@ -10,32 +10,55 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
+from typing import NamedTuple
 
-from ha.bench.clusters import run_steps, running_cluster, with_real_etcd
+from ha.bench.clusters import OURS, WITH_ETCD, on_real_programs, run_steps, running_cluster, sides, versions_of
 from ha.bench.measure import Measure, Measured, Session, rotated, row
-from ha.experiment import environment
 from ha.history import Event, MemberSample, NodeCondition, ReadyChange
 from ha.history.benchmark import FigureTable
 from ha.spec import Topology
 from ha.spec.benchmarks import BringUp
 
 _STORE, _API_SERVERS, _NODES, _READY = "store", "API servers", "Nodes", "ready"
-_OURS, _ETCD = "ours", "with etcd"
 _Phases = dict[str, float]
 """Seconds until all members, API servers or Nodes were ready, and until the whole cluster was."""
 _Figures = dict[str, _Phases]
 """By side."""
 
 
+class _Case(NamedTuple):
+    """`source`: the name of the topology in the file."""
+
+    source: str
+    topology: Topology
+    at_most_s: float | None = None
+
+
+def _cases(spec: BringUp) -> tuple[dict[str, _Case], dict[str, str]]:
+    """Return the cases that this machine can run, and what it lacks for the others. Both are by title."""
+    cases = {spec.shape(name).name: _Case(name, spec.shape(name)) for name in spec.topology_names}
+    if len(cases) < len(spec.topology_names):  # two files with the same name
+        cases = {name: _Case(name, spec.shape(name)) for name in spec.topology_names}
+    lacking = {}
+    for case in spec.real:
+        topology = on_real_programs(spec.shape(case.topology), case.topology)
+        title = f"{case.topology}, real"
+        if isinstance(topology, str):
+            lacking[title] = topology
+            continue
+        cases = {other: one for other, one in cases.items() if one.topology != topology}  # with --real
+        cases[title] = _Case(case.topology, topology, case.at_most_s)
+    return cases, lacking
+
+
 def _run(spec: BringUp, session: Session[_Figures]) -> None:
-    for i, name in session.pending():
-        topologies = {_OURS: spec.shape(name), _ETCD: with_real_etcd(spec.shape(name), name)}
-        found = {
-            side: _bring_up(topologies[side], session.directory / f"{topologies[side].name}-{i + 1}" / side)
-            for side in rotated((_OURS, _ETCD), i)
-        }
-        session.record(i, name, found)
-        session.listener.note(f"ours {found[_OURS][_READY]:.2f} s, with etcd {found[_ETCD][_READY]:.2f} s")
+    cases, _ = _cases(spec)
+    for i, title in session.pending():
+        topologies = sides(cases[title].topology, cases[title].source)
+        directory = session.directory / f"{list(cases).index(title) + 1}-{cases[title].topology.name}-{i + 1}"
+        found = {side: _bring_up(topologies[side], directory / side) for side in rotated(list(topologies), i)}
+        session.record(i, title, found)
+        session.listener.note(", ".join(f"{side} {found[side][_READY]:.2f} s" for side in topologies))
 
 
 def _bring_up(topology: Topology, directory: Path) -> _Phases:
@@ -59,18 +82,24 @@ def _bring_up(topology: Topology, directory: Path) -> _Phases:
 
 
 def _summarize(spec: BringUp, session: Session[_Figures]) -> Measured:
-    def ready_s(name: str, side: str) -> list[float]:
-        return [figures[side][_READY] for figures in session.figures(name)]
+    def ready_s(title: str, side: str) -> list[float]:
+        return [figures[side][_READY] for figures in session.figures(title) if side in figures]
 
-    names = session.measured
+    cases, lacking = _cases(spec)
+    measured = {title: cases[title] for title in session.measured}
     return Measured(
-        rows=[row(spec.shape(name).name, "s", ready_s(name, _OURS), ready_s(name, _ETCD)) for name in names],
-        tables=[_table(spec, session)],
-        versions={"etcd": environment.versions(with_real_etcd(spec.shape(names[0]), names[0]))["etcd"]},
+        rows=[
+            row(title, "s", ready_s(title, OURS), ready_s(title, WITH_ETCD), at_most=case.at_most_s)
+            for title, case in measured.items()
+        ],
+        tables=[_table(session)],
+        versions=versions_of(one for case in measured.values() for one in sides(case.topology, case.source).values()),
+        notes=[f"Not measured: {title}: {reason}." for title, reason in lacking.items()],
+        lacks_target=any(case.at_most_s and f"{case.topology}, real" in lacking for case in spec.real),
     )
 
 
-def _table(spec: BringUp, session: Session[_Figures]) -> FigureTable:
+def _table(session: Session[_Figures]) -> FigureTable:
     phases = [_STORE, _API_SERVERS, _NODES, _READY]
 
     def middle(rounds: Sequence[_Figures], side: str, phase: str) -> float | None:
@@ -78,9 +107,10 @@ def _table(spec: BringUp, session: Session[_Figures]) -> FigureTable:
         return round(median(values), 2) if values else None
 
     rows: list[list[str | float | int | None]] = [
-        [spec.shape(name).name, side, *(middle(session.figures(name), side, phase) for phase in phases)]
+        [name, side, *(middle(session.figures(name), side, phase) for phase in phases)]
         for name in session.measured
-        for side in (_OURS, _ETCD)
+        for side in (OURS, WITH_ETCD)
+        if side in session.figures(name)[0]
     ]
     return FigureTable(
         title="Seconds until all of them were ready",
@@ -94,7 +124,7 @@ def _table(spec: BringUp, session: Session[_Figures]) -> FigureTable:
 MEASURE = Measure(
     reference="the same cluster with the real etcd",
     figures=_Figures,
-    cases=lambda spec: spec.topology_names,
+    cases=lambda spec: list(_cases(spec)[0]),
     run=_run,
     summarize=_summarize,
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import NamedTuple, TypeVar
@@ -20,12 +20,19 @@ from ha.history import Event
 from ha.http import HttpError
 from ha.kube.errors import ApiError
 from ha.spec import Topology, benchmarks
+from ha.spec.engines import engine_of
+from ha.spec.override import override_topology
+from ha.spec.problems import SpecError
 from ha.system import EventLog, NoLeaderSeenError, NotReadyError, bring_up
 from ha.world import Host, NotAttestedError, World
-from ha.world.real.external_programs import locate_programs
+from ha.world.real.external_programs import locate_programs, program_versions
+from ha.world.real.namespaces.refusals import NamespacesRefusedError
+from ha.world.real.requirements import require_programs
 
 T = TypeVar("T")
 _SEED = 1
+OURS, WITH_ETCD = "ours", "with etcd"
+"""The sides of a step."""
 
 
 class RunningCluster(NamedTuple):
@@ -46,6 +53,28 @@ class RunningCluster(NamedTuple):
 def with_real_etcd(topology: Topology, name: str) -> Topology:
     """The same topology on the real etcd of this machine. `name`: the one in the file. Raises SpecError."""
     return locate_programs(benchmarks.with_real_etcd(topology), name)
+
+
+def sides(topology: Topology, name: str) -> dict[str, Topology]:
+    """Return a topology and its reference. One that already has the real etcd has no reference. Raises SpecError."""
+    if engine_of(topology, "etcd").is_real:
+        return {OURS: topology}
+    return {OURS: topology, WITH_ETCD: with_real_etcd(topology, name)}
+
+
+def on_real_programs(topology: Topology, name: str) -> Topology | str:
+    """Return the topology as with ``--real``, or what this machine lacks for it."""
+    try:
+        return require_programs(override_topology(topology, real=True), name)
+    except SpecError as error:
+        return "; ".join(f"{problem.message}: use {problem.allowed}" for problem in error.problems)
+    except NamespacesRefusedError as error:
+        return str(error)
+
+
+def versions_of(topologies: Iterable[Topology]) -> dict[str, str]:
+    """Return the versions of the real programs of all topologies."""
+    return {name: version for topology in topologies for name, version in program_versions(topology).items()}
 
 
 @asynccontextmanager

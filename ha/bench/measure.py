@@ -18,9 +18,13 @@ from typing import Any, Generic, Protocol, TypeVar
 import msgspec
 
 from ha.history.benchmark import BenchmarkResult, FigureTable, Row
+from ha.history.result import Run
 
 F = TypeVar("F")
 T = TypeVar("T")
+
+Keep = Callable[[Run, Path], None]
+"""Writes the report of a run into its directory."""
 
 _FILE = "steps.jsonl"
 
@@ -55,6 +59,9 @@ class Measured(msgspec.Struct, frozen=True, kw_only=True):
     rows: list[Row]
     tables: list[FigureTable] = []
     versions: dict[str, str] = {}
+    notes: list[str] = []
+    lacks_target: bool = False
+    """Whether a case with a target could not run."""
 
 
 class _Step(msgspec.Struct, frozen=True):
@@ -79,7 +86,10 @@ class Session(Generic[F]):
         rounds: int,
         jobs: int,
         listener: Listener,
+        repeat: str = "",
+        keep: Keep = lambda _run, _directory: None,
     ) -> None:
+        self.repeat, self.keep = repeat, keep
         self.directory, self.jobs, self.listener = directory, jobs, listener
         self._type, self._cases, self._rounds = figures, cases, rounds
         self._found: dict[tuple[int, str], F] = {}
@@ -90,7 +100,10 @@ class Session(Generic[F]):
 
     def _continue(self, directory: Path, header: bytes) -> None:
         """Take over the steps of the last run with the same identity, if it was interrupted."""
-        files = (path for path in directory.parent.glob(f"*/{_FILE}") if path.parent != directory)
+        siblings = list(directory.parent.glob(f"*/{_FILE}"))
+        if (directory.parent / _FILE).exists():  # a part of a larger benchmark
+            siblings = list(directory.parent.parent.glob(f"*/{directory.name}/{_FILE}"))
+        files = (path for path in siblings if path.parent != directory)
         for file in sorted(files, key=lambda path: path.stat().st_mtime_ns, reverse=True):
             first, *lines = file.read_bytes().splitlines(keepends=True) or [b""]
             if first == header:
@@ -157,6 +170,8 @@ class Measure:
     """
     summarize: Callable[[Any, Session[Any]], Measured]
     """Rows and tables for the finished steps."""
+    has_own_rounds: bool = False
+    """Whether each case is a single step that contains all rounds."""
 
 
 def rotated(items: Sequence[T], round_: int) -> list[T]:

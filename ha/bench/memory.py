@@ -10,23 +10,32 @@ The whole cluster includes its supervisor, which is this process.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from pathlib import Path
 from statistics import mean, median
 
 import trio
 
-from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
+from ha.bench.clusters import (
+    OURS,
+    WITH_ETCD,
+    RunningCluster,
+    on_real_programs,
+    run_steps,
+    running_cluster,
+    sides,
+    versions_of,
+)
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
-from ha.experiment import environment
 from ha.history.benchmark import FigureTable
 from ha.http import HttpError
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP
 from ha.spec import Topology
-from ha.spec.benchmarks import Memory
+from ha.spec.benchmarks import Memory, RealMemory
+from ha.spec.engines import engine_of
 from ha.world import Address
 
 _MIB = 1024 * 1024
@@ -39,22 +48,39 @@ _FIRST = "metadata.name=bench-0"
 """Selects one object. A full list would grow this process, whose memory is measured too."""
 _WHOLE, _MEMBER = "whole cluster", "etcd"
 _IDLE, _FULL = "idle", "full"
-_OURS, _ETCD = "ours", "with etcd"
+_EMBEDDED, _REAL = "memory", "real"
+"""The cases, by their control plane."""
 _Sizes = dict[str, float]
 """MiB: the mean for each kind of process, and the sum of all."""
 _Figures = dict[str, dict[str, _Sizes]]
 """By side, then by state of the cluster."""
 
 
+def _cases(spec: Memory) -> tuple[dict[str, Topology], str | None]:
+    """Return the topologies that this machine can run by case, and what it lacks for the real programs."""
+    if engine_of(spec.shape, "control_plane").is_real:
+        return {_REAL: spec.shape}, None
+    real = None if spec.real is None else on_real_programs(spec.shape, spec.topology)
+    if isinstance(real, Topology):
+        return {_EMBEDDED: spec.shape, _REAL: real}, None
+    return {_EMBEDDED: spec.shape}, real
+
+
 def _run(spec: Memory, session: Session[_Figures]) -> None:
-    topologies = {_OURS: spec.shape, _ETCD: with_real_etcd(spec.shape, spec.topology)}
+    cases, _ = _cases(spec)
     for i, case in session.pending():
+        topologies = sides(cases[case], spec.topology)
         found: _Figures = {}
-        for side in rotated((_OURS, _ETCD), i):
-            found[side] = _measure(spec, topologies[side], session.directory / f"{i + 1}" / side.replace(" ", "-"))
+        for side in rotated(list(topologies), i):
+            label = _label(case, side)
+            found[side] = _measure(spec, topologies[side], session.directory / f"{i + 1}" / label.replace(" ", "-"))
             sizes = ", ".join(f"{state} {sizes[_WHOLE]:.0f} MiB" for state, sizes in found[side].items())
-            session.listener.note(f"{side}: {sizes}")
+            session.listener.note(f"{label}: {sizes}")
         session.record(i, case, found)
+
+
+def _label(case: str, side: str) -> str:
+    return side if case == _EMBEDDED else _REAL if side == OURS else f"{_REAL} {side}"
 
 
 def _measure(spec: Memory, topology: Topology, directory: Path) -> dict[str, _Sizes]:
@@ -118,33 +144,45 @@ def _by_kind(sizes: Mapping[str, int]) -> _Sizes:
 
 
 def _summarize(spec: Memory, session: Session[_Figures]) -> Measured:
-    (case,) = session.measured
-    rounds = session.figures(case)
+    cases, lacking = _cases(spec)
     names = {_IDLE: "idle", _FULL: f"with {spec.objects:,} objects"}
-    targets = {_IDLE: spec.idle_at_most_mib, _FULL: spec.total_at_most_mib}
-    rows = [
-        row(
-            f"{'one etcd member' if kind == _MEMBER else kind}, {names[state]}",
-            "MiB",
-            [figures[_OURS][state][kind] for figures in rounds],
-            [figures[_ETCD][state][kind] for figures in rounds],
-            at_most=targets[state] if kind == _WHOLE else None,
-        )
-        for kind in (_WHOLE, _MEMBER)
-        for state in (_IDLE, _FULL)
-    ]
-    columns = [(side, state) for state in (_IDLE, _FULL) for side in (_OURS, _ETCD)]
-    table = FigureTable(
-        title="MiB of each process",
+    rows, tables = [], []
+    for case in session.measured:
+        rounds = session.figures(case)
+        limits = spec.real if case == _REAL and spec.real is not None else spec
+        targets = {_IDLE: limits.idle_at_most_mib, _FULL: limits.total_at_most_mib}
+        rows += [
+            row(
+                f"{'one etcd member' if kind == _MEMBER else kind}, {names[state]}{', real' if case == _REAL else ''}",
+                "MiB",
+                [figures[OURS][state][kind] for figures in rounds],
+                [figures[WITH_ETCD][state][kind] for figures in rounds if WITH_ETCD in figures],
+                at_most=targets[state] if kind == _WHOLE else None,
+            )
+            for kind in (_WHOLE, _MEMBER)
+            for state in (_IDLE, _FULL)
+        ]
+        tables.append(_table(case, rounds, names))
+    return Measured(
+        rows=rows,
+        tables=tables,
+        versions=versions_of(one for case in session.measured for one in sides(cases[case], spec.topology).values()),
+        notes=[] if lacking is None else [f"Not measured on the real programs: {lacking}."],
+        lacks_target=lacking is not None and spec.real != RealMemory(),
+    )
+
+
+def _table(case: str, rounds: Sequence[_Figures], names: Mapping[str, str]) -> FigureTable:
+    columns = [(side, state) for state in (_IDLE, _FULL) for side in (OURS, WITH_ETCD) if side in rounds[0]]
+    return FigureTable(
+        title="MiB of each process" + (", on the real programs" if case == _REAL else ""),
         note="Medians over the rounds of the mean over all processes of a kind. The zygote forks the others.",
-        columns=["", *(f"{names[state]}, {side}" for side, state in columns)],
+        columns=["", *(f"{names[state]}, {_label(case, side)}" for side, state in columns)],
         rows=[
             [kind, *(_middle([figures[side][state].get(kind) for figures in rounds]) for side, state in columns)]
-            for kind in rounds[0][_OURS][_IDLE]
+            for kind in rounds[0][OURS][_IDLE]
         ],
     )
-    real = with_real_etcd(spec.shape, spec.topology)
-    return Measured(rows=rows, tables=[table], versions={"etcd": environment.versions(real)["etcd"]})
 
 
 def _middle(sizes: list[float | None]) -> float | None:
@@ -155,7 +193,7 @@ def _middle(sizes: list[float | None]) -> float | None:
 MEASURE = Measure(
     reference="the same cluster with the real etcd",
     figures=_Figures,
-    cases=lambda _: ["memory"],
+    cases=lambda spec: list(_cases(spec)[0]),
     run=_run,
     summarize=_summarize,
 )

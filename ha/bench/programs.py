@@ -8,10 +8,12 @@ import msgspec
 
 from ha.spec import Benchmark
 from ha.spec.comparison import Comparison
+from ha.spec.fidelity import Fidelity
 from ha.world.real.namespaces.probe import require_namespaces
 from ha.world.real.requirements import require_programs
 
 B = TypeVar("B", bound=Benchmark)
+F = TypeVar("F", bound=Fidelity)
 
 
 def with_programs(spec: B) -> B:
@@ -21,9 +23,21 @@ def with_programs(spec: B) -> B:
         require_namespaces()
     elif spec.measure in ("mutants", "simulation-speed"):
         return spec
+    elif isinstance(spec, Fidelity):
+        return _fidelity_with_programs(spec)
     elif isinstance(spec, Comparison):
         if spec.world == "sim":
             return spec
         topologies = dict(zip(spec.topology_names, spec.shapes, strict=True))
     located = {name: require_programs(topology, name) for name, topology in topologies.items()}
     return msgspec.structs.replace(spec, topologies=located)
+
+
+def _fidelity_with_programs(spec: F) -> F:
+    assert spec.real is not None
+    if spec.recorded is None:
+        return msgspec.structs.replace(spec, real=with_programs(spec.real))
+    from ha.bench.fidelity import read_recording  # noqa: PLC0415  (slow to import)
+
+    read_recording(spec)
+    return spec

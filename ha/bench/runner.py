@@ -9,17 +9,19 @@ from typing import Any
 
 import msgspec
 
-from ha.bench.measure import InterruptedBenchmarkError, Listener, Measure, Session
+from ha.bench.measure import InterruptedBenchmarkError, Keep, Listener, Measure, Session
 from ha.experiment import environment
 from ha.history.benchmark import BenchmarkResult
 from ha.spec import Benchmark
 from ha.spec.benchmarks import MeasureName
+from ha.spec.types import fields_of
 
 MEASURES: dict[MeasureName, str] = {
     "api": "ha.bench.api:MEASURE",
     "bring-up": "ha.bench.bring_up:MEASURE",
     "checker": "ha.bench.checker:MEASURE",
     "failover": "ha.bench.failover:MEASURE",
+    "fidelity": "ha.bench.fidelity:MEASURE",
     "load-balancer": "ha.bench.load_balancer:MEASURE",
     "memory": "ha.bench.memory:MEASURE",
     "mutants": "ha.bench.mutants:MEASURE",
@@ -31,7 +33,15 @@ MEASURES: dict[MeasureName, str] = {
 """Imported on demand, because the memory benchmark also measures this process."""
 
 
-def bench(spec: Benchmark, *, jobs: int, listener: Listener, directory: Path, repeat: str) -> BenchmarkResult:
+def bench(
+    spec: Benchmark,
+    *,
+    jobs: int,
+    listener: Listener,
+    directory: Path,
+    repeat: str,
+    keep: Keep = lambda _run, _directory: None,
+) -> BenchmarkResult:
     """Measure with up to `jobs` busy processes.
 
     Continues an interrupted run of the same benchmark if its run directory is next to this one. Raises
@@ -40,14 +50,22 @@ def bench(spec: Benchmark, *, jobs: int, listener: Listener, directory: Path, re
     measure: Measure = resolve_name(MEASURES[spec.measure])
     started = datetime.now(UTC)
     commit = environment.commit()  # before the measurement, during which the checkout may change
+    cases = list(measure.cases(spec))
     session: Session[Any] = Session(
         directory,
         measure.figures,
-        identity={"benchmark": spec, "code": environment.code_digest(), "machine": environment.machine()},
-        cases=measure.cases(spec),
-        rounds=spec.rounds,
+        identity={
+            "benchmark": spec,
+            "cases": cases,
+            "code": environment.code_digest(),
+            "machine": environment.machine(),
+        },
+        cases=cases,
+        rounds=1 if measure.has_own_rounds else spec.rounds,
         jobs=jobs,
         listener=listener,
+        repeat=repeat,
+        keep=keep,
     )
 
     def result() -> BenchmarkResult:
@@ -62,7 +80,8 @@ def bench(spec: Benchmark, *, jobs: int, listener: Listener, directory: Path, re
             parameters=_parameters(spec),
             rows=measured.rows,
             tables=measured.tables,
-            targets_met=all(met) if met else None,
+            notes=measured.notes,
+            targets_met=None if all(met) and (measured.lacks_target or not met) else all(met),
             machine=environment.machine(),
             versions=environment.versions() | measured.versions,
             commit=commit,
@@ -84,7 +103,8 @@ def bench(spec: Benchmark, *, jobs: int, listener: Listener, directory: Path, re
 
 
 def _parameters(spec: Benchmark) -> dict[str, object]:
-    """The fields that only this measure has."""
+    """The fields of the file that only this measure has."""
     fields: dict[str, object] = msgspec.to_builtins(spec)
     inherited = {field.encode_name for field in msgspec.structs.fields(Benchmark)}
-    return {name: value for name, value in fields.items() if name not in inherited}
+    written = (field.encode_name for field in fields_of(type(spec)))
+    return {name: fields[name] for name in written if name not in inherited}

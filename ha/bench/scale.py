@@ -19,10 +19,10 @@ import numpy as np
 import trio
 
 from ha.bench import hollow_nodes
-from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
+from ha.bench.clusters import RunningCluster, run_steps, running_cluster, sides, versions_of
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.cluster.ports import METRICS
 from ha.concurrency import background
-from ha.experiment import environment
 from ha.history.benchmark import FigureTable
 from ha.http import HttpError
 from ha.kube.client import KubeClient
@@ -40,7 +40,6 @@ _PROBE_S = 0.05
 _POLL_S = 0.5
 _TIMEOUT_S = 10.0
 _LIMIT_S = 1800.0
-_OURS, _ETCD = "ours", "with etcd"
 
 
 class _Figures(msgspec.Struct, frozen=True):
@@ -60,10 +59,10 @@ CountReady = Callable[[KubeClient], Awaitable[int]]
 
 def _run(spec: Scale, session: Session[_Sides]) -> None:
     cases = {case.title: case for case in spec.cases}
-    topologies = {_OURS: spec.shape, _ETCD: with_real_etcd(spec.shape, spec.topology)}
+    topologies = sides(spec.shape, spec.topology)
     for i, title in session.pending():
         found: _Sides = {}
-        for side in rotated((_OURS, _ETCD), i):
+        for side in rotated(list(topologies), i):
             directory = session.directory / f"{i + 1}-{cases[title].nodes}" / side.replace(" ", "-")
             found[side] = figures = _measure(cases[title], topologies[side], directory)
             session.listener.note(
@@ -91,6 +90,7 @@ async def measure_start(up: RunningCluster, case: ScaleCase) -> _Figures:
         node_lease_renew_s=timings.node_lease_renew,
         node_status_update_s=timings.node_status_update,
         client_timeout_s=_TIMEOUT_S,
+        tls=up.plan.certificates.admin.get(METRICS["kube-apiserver"]),  # a kubelet's certificate is for one node only
     )
     config = hollow_nodes.Config(case.nodes, kubelet)
     async with aclosing(KubeClient(up.host.net, up.plan.endpoint, user_agent="ha-bench", timeout_s=60.0)) as client:
@@ -167,14 +167,15 @@ async def _probe(up: RunningCluster, latencies_s: list[float]) -> None:
 
 def _summarize(spec: Scale, session: Session[_Sides]) -> Measured:
     cases = [case for case in spec.cases if case.title in session.measured]
+    topologies = sides(spec.shape, spec.topology)
 
     def figures(case: ScaleCase, side: str, name: str, factor: float = 1.0) -> list[float]:
         return [getattr(found[side], name) * factor for found in session.figures(case.title)]
 
     rows = []
     for case in cases:
-        ready = [figures(case, side, "pods_ready_s") for side in (_OURS, _ETCD)]
-        latency = [figures(case, side, "api_p99_s", 1000) for side in (_OURS, _ETCD)]
+        ready = [figures(case, side, "pods_ready_s") for side in topologies]
+        latency = [figures(case, side, "api_p99_s", 1000) for side in topologies]
         rows.append(row(f"{case.title}: all run", "s", *ready))
         rows.append(row(f"{case.title}: API p99", "ms", *latency, at_most=spec.api_p99_at_most_s * 1000))
     table = FigureTable(
@@ -182,10 +183,9 @@ def _summarize(spec: Scale, session: Session[_Sides]) -> Measured:
         note="Medians over the rounds. Memory: of the whole cluster, with its hollow nodes.",
         columns=["", "", "nodes ready, s", "Pods run, s", "Pods/s", "API p50, ms", "API p99, ms", "memory, MiB"],
         figures_from=2,
-        rows=[[case.title, side, *_cells(case, figures, side)] for case in cases for side in (_OURS, _ETCD)],
+        rows=[[case.title, side, *_cells(case, figures, side)] for case in cases for side in topologies],
     )
-    real = with_real_etcd(spec.shape, spec.topology)
-    return Measured(rows=rows, tables=[table], versions={"etcd": environment.versions(real)["etcd"]})
+    return Measured(rows=rows, tables=[table], versions=versions_of(topologies.values()))
 
 
 def _cells(case: ScaleCase, figures: Callable[..., list[float]], side: str) -> Sequence[float]:

@@ -15,24 +15,31 @@ from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
+from ha.cli.topology_options import topology_options, topology_words
 from ha.history.benchmark import BenchmarkResult
+from ha.history.result import Run
 from ha.report.progress import BenchmarkProgress
 from ha.spec import Benchmark
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
+from ha.spec.fidelity import Fidelity
 from ha.spec.load import load_benchmark
 
 
 def bench(arguments: argparse.Namespace) -> int:
-    spec = with_programs(load_benchmark(arguments.file))
+    spec = with_programs(load_benchmark(arguments.file, **topology_options(arguments)))
     directory = create_run_directory(arguments.out, spec.name)
     file = resolve(arguments.file)
-    references = {**spec.references(), **spec.experiment_references()}.values()
-    copy_inputs(directory, [file, *(resolve(name, relative_to=file) for name in dict.fromkeys(references))])
+    references = {**spec.references(), **spec.experiment_references()}
+    if isinstance(spec, Fidelity):
+        references["comparison"] = spec.comparison
+    copy_inputs(directory, [file, *(resolve(name, relative_to=file) for name in dict.fromkeys(references.values()))])
     if isinstance(spec, Comparison):
         from ha.cli.compare import run_comparison  # noqa: PLC0415  (slow to import)
 
-        return run_comparison(spec, arguments, directory, command(["bench", arguments.file]))
+        return run_comparison(
+            spec, arguments, directory, command(["bench", arguments.file, *topology_words(arguments)])
+        )
     try:
         result, is_complete = _measure(spec, arguments, directory), True
     except InterruptedBenchmarkError as interrupted:
@@ -57,11 +64,17 @@ def _measure(spec: Benchmark, arguments: argparse.Namespace, directory: Path) ->
     from ha.bench.runner import bench as run_benchmark  # noqa: PLC0415  (slow to import; bad input is reported first)
 
     jobs = ["--jobs", str(arguments.jobs)] if arguments.jobs else []
-    repeat = command(["bench", arguments.file, *jobs])
+    repeat = command(["bench", arguments.file, *topology_words(arguments), *jobs])
     progress = BenchmarkProgress(progress_console())
     try:
         return run_benchmark(
-            spec, jobs=arguments.jobs or cpu_count(), listener=progress, directory=directory, repeat=repeat
+            spec, jobs=arguments.jobs or cpu_count(), listener=progress, directory=directory, repeat=repeat, keep=_keep
         )
     except CannotMeasureError as error:
         raise CommandError(str(error), errors.INCONCLUSIVE) from error
+
+
+def _keep(run: Run, directory: Path) -> None:
+    from ha.report.directory import write  # noqa: PLC0415  (the memory benchmark would count it)
+
+    write(run, directory)

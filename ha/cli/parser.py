@@ -320,6 +320,8 @@ def _bench(commands: _Commands[argparse.ArgumentParser]) -> None:
         "is met, 1 one is missed, 2 bad input, 3 it could not be measured.",
     )
     parser.add_argument("file", help="a benchmark: a file or a catalogue name (see ha list benchmarks)")
+    _cluster_options(parser)
+    _real_options(parser)
     parser.add_argument("--jobs", type=_positive, metavar="N", help="processes, where a measure uses several")
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     _json(parser)

@@ -63,8 +63,10 @@ class BenchmarkResult(msgspec.Struct, frozen=True, kw_only=True):
     """The other fields of the benchmark's file."""
     rows: list[Row]
     tables: list[FigureTable]
+    notes: list[str] = []
+    """What the figures do not show, such as their source or a case that could not run."""
     targets_met: bool | None
-    """Whether every target is met. None: there are none."""
+    """Whether every target is met. None: there are none, or none is missed and one was not measured."""
     machine: Machine
     versions: dict[str, str]
     commit: str | None

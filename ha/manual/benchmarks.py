@@ -7,13 +7,17 @@ from pathlib import Path
 
 import msgspec
 
-from ha.history.benchmark import BenchmarkResult, Row
+from ha.history.benchmark import BenchmarkResult, FigureTable, Row
 from ha.manual.comparison import provenance, table_rows
 from ha.report import text
 
 _DIRECTORY = Path(__file__).parents[2] / "docs" / "benchmarks"
 
 METHODS = {
+    "fidelity": "Each failure of [the comparison](stacked-or-external.md) runs in the simulation and on the real "
+    "programs, with upstream timings. A cell agrees if the medians differ by at most 25 % or 0.5 s of a duration, or "
+    "by 5 points of a share. Bad writes are those during the fault that failed or were slow. A figure that a side did "
+    "not observe does not agree. A takeover counts only if both sides observed one.",
     "failover": "Writes go to the members in turn, and no client waits for a response. The figure is the longest time "
     "between two acknowledgements. A case names the fault, the heartbeat and the election timeout. The timeout is "
     "partly random, so a median of few rounds is rough.",
@@ -24,7 +28,8 @@ METHODS = {
     "simulation": "The figure includes all components, the observers and the recording.",
     "mutants": "Each search runs `ha fuzz` on one core with one planted bug. [The search](search.md#what-it-finds) "
     "was tuned on these bugs.",
-    "bring-up": "The time runs from before the first process to the first acknowledged write of a ready cluster.",
+    "bring-up": "The time runs from before the first process to the first acknowledged write of a ready cluster. "
+    "A case that ends with *real* runs on the real Kubernetes, etcd and HAProxy, and has no reference.",
     "memory": "The figures are proportional set sizes: processes that share a page each count their share.",
     "api": "The processor time is that of the API server alone, without the store.",
     "load-balancer": "Both load balancers get the same clients and backends. The processor time is that of the load "
@@ -48,6 +53,8 @@ def markdown() -> str:
         "A command with a file in `docs/benchmarks` runs fewer rounds or cases than `ha bench NAME`. After Ctrl-C, the",
         "same command continues. `uv run python docs/publish.py benchmarks` renews this page.",
         "",
+        "`ha bench NAME --real` runs api, bring-up, memory, scale or a comparison on the real programs.",
+        "",
         "The comparison of topologies has its own page: [Stacked or external etcd?](stacked-or-external.md)",
     ]
     for name, method in METHODS.items():
@@ -68,11 +75,21 @@ def _section(name: str, method: str) -> Iterator[str]:
         assert isinstance(planted, list)
         yield from [f"This run has a sample of {len(planted)} planted bugs: {', '.join(planted)}.", ""]
     yield from [*_table(result.rows), ""]
+    if result.notes:
+        yield from [*(f"- {note}" for note in result.notes), ""]
+    if result.measure == "fidelity":
+        yield from [*_joined(result.tables), ""]
     if result.measure == "store-throughput":
         yield from [wins(result.rows), ""]
     rounds = text.capitalized(text.plural(result.rounds, "round"))
     yield from [f"{rounds}. {provenance(result)} [Data](../benchmarks/{file.name}).", ""]
     yield from ["```sh", f"uv run {result.repeat}   # {text.long_time(result.duration_s)}", "```"]
+
+
+def _joined(tables: Sequence[FigureTable]) -> Iterator[str]:
+    """Join tables with the same columns. The first column names each table once."""
+    rows = (["" if i else table.title, *map(text.figure, row)] for table in tables for i, row in enumerate(table.rows))
+    return table_rows(["failure", *tables[0].columns], rows)
 
 
 def wins(rows: Sequence[Row]) -> str:

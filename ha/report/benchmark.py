@@ -93,6 +93,8 @@ def _used(rows: Iterable[Row], *, narrow: bool = False) -> list[int]:
 def render(result: BenchmarkResult) -> RenderableType:
     """The tables that `ha bench` prints, above the lines of `closing`."""
     parts: list[RenderableType] = [_head(result), _rows(result), *(_table(table) for table in result.tables)]
+    if result.notes:
+        parts.append(Text("\n".join(result.notes)))
     return Group(*(Padding(part, (0, 0, 1, 0)) for part in parts))
 
 
@@ -152,6 +154,7 @@ def _body(result: BenchmarkResult) -> Markup:
     main = el(
         "main",
         section("Figures", None, _row_table(result), ratios(result.rows), strips(result.rows)),
+        *([section("Notes", None, *(el("p", note) for note in result.notes))] if result.notes else []),
         *(section(table.title, table.note or None, _figure_table(table)) for table in result.tables),
         section("How it was measured", None, _facts(result)),
     )

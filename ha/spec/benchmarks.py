@@ -27,6 +27,7 @@ MeasureName: TypeAlias = Literal[
     "checker",
     "comparison",
     "failover",
+    "fidelity",
     "load-balancer",
     "memory",
     "mutants",
@@ -39,6 +40,7 @@ _Factor: TypeAlias = Annotated[float, Meta(gt=0)]
 PODS_PER_NODE = 110
 """The kubelet's default."""
 _REFERENCE = "A name of the catalogue, or a path relative to this file."
+_IF_INSTALLED = "Where a real program is missing, the result names it and has the other figures."
 TIMINGS = "A preset. Default: the timings of the topology."
 
 
@@ -110,7 +112,6 @@ def _check_store_alone(topology: Topology, path: str, report: Report) -> None:
 
 
 def _check_control_plane(topology: Topology, report: Report) -> None:
-    _check_engine(topology, "topology", report)
     if topology.store_alone:
         message = f"{topology.name!r} has no API server to create objects"
         report("topology", message, allowed="a topology with a control plane")
@@ -141,6 +142,13 @@ class Api(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True)
             report("topology", f"{self.shape.name!r} has no API server", allowed="a topology with a control plane")
 
 
+class RealBringUp(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """A topology on the real programs, as with ``--real``."""
+
+    topology: Annotated[str, Meta(description=_REFERENCE)]
+    at_most_s: Annotated[Period | None, Meta(description="Target: the time.")] = field(name="at_most", default=None)
+
+
 class BringUp(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Time from the start of a cluster until it is ready: every etcd member follows a leader, every API server and Node
     is ready, and a write is acknowledged. The reference is the same cluster on the real etcd.
@@ -153,18 +161,23 @@ class BringUp(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
         Meta(min_length=1, description="The topologies: names of the catalogue, or paths relative to this file."),
     ] = field(name="of")
     timings: Annotated[TimingsPreset | None, Meta(description=TIMINGS)] = None
+    real: Annotated[list[RealBringUp], Meta(description=f"Further cases. {_IF_INSTALLED}")] = field(
+        default_factory=list
+    )
 
     def shape(self, name: str) -> Topology:
         """Return a topology with the timings of the file."""
         return override_topology(self.topologies[name], timings=self.timings)
 
     def references(self) -> Mapping[str, str]:
-        return {f"of[{i}]": name for i, name in enumerate(self.topology_names)}
+        real = {f"real[{i}].topology": case.topology for i, case in enumerate(self.real)}
+        return {f"of[{i}]": name for i, name in enumerate(self.topology_names)} | real
 
     def check(self, _present: Mapping[str, int], report: Report, /) -> None:
         report_duplicates(self.topology_names, "of", "topology", report)
-        for i, name in enumerate(self.topology_names):
-            _check_engine(self.topologies[name], f"of[{i}]", report)
+        report_duplicates([case.topology for case in self.real], "real", "topology", report, field=".topology")
+        for i, case in enumerate(self.real):
+            rules.topology(override_topology(self.shape(case.topology), real=True), below(f"real[{i}]", report))
 
 
 class CheckerCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -319,6 +332,13 @@ class LoadBalancing(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_
         report_duplicates([case.title for case in self.cases], "cases", "case", report)
 
 
+class RealMemory(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """The targets for the topology on the real programs, as with ``--real``."""
+
+    idle_at_most_mib: Annotated[_Factor | None, Meta(description="Target: the whole cluster when ready.")] = None
+    total_at_most_mib: Annotated[_Factor | None, Meta(description="Target: the whole cluster with all objects.")] = None
+
+
 class Memory(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Memory of a cluster when it is ready, and when it holds many objects. The reference is the same cluster on the
     real etcd. Memory is the proportional set size, which divides shared pages among their processes.
@@ -334,9 +354,12 @@ class Memory(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     total_at_most_mib: Annotated[
         _Factor | None, Meta(description="Target: the memory of the whole cluster with all objects.")
     ] = None
+    real: Annotated[RealMemory | None, Meta(description=f"A further case. {_IF_INSTALLED}")] = None
 
     def check(self, _present: Mapping[str, int], report: Report, /) -> None:
         _check_control_plane(self.shape, report)
+        if self.real is not None:
+            rules.topology(override_topology(self.shape, real=True), below("real", report))
 
 
 class Mutants(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -18,10 +18,13 @@ from typing import Any, TypeVar
 import msgspec
 
 from ha.spec import implied, parse, rules
+from ha.spec.benchmark_options import with_options
 from ha.spec.benchmarks import Benchmark
 from ha.spec.catalogue import resolve
+from ha.spec.comparison import Comparison
 from ha.spec.convert import convert
 from ha.spec.document import Document, Part, Spec
+from ha.spec.fidelity import REAL, SIMULATED, Fidelity
 from ha.spec.foreign import own_document
 from ha.spec.limits import check_benchmark, check_totals
 from ha.spec.measures import MEASURES
@@ -32,7 +35,7 @@ from ha.spec.vocabulary import (
     WorldName,
 )
 
-S = TypeVar("S", Topology, Experiment)
+S = TypeVar("S", Topology, Experiment, Benchmark)
 
 API_VERSION = parse.API_VERSION
 _KINDS: Mapping[str, type[Spec]] = {
@@ -76,12 +79,12 @@ def load_document(path: Path | str) -> Document:
     return _Files().load(Path(path))
 
 
-def load_benchmark(path: Path | str) -> Benchmark:
-    """Load a Benchmark from a file or by its name. Raises SpecError."""
-    spec = load(resolve(path, kinds=["benchmark"]))
-    if not isinstance(spec, Benchmark):
-        raise SpecError([_wrong_kind(path, spec, "a Benchmark")])
-    return spec
+def load_benchmark(path: Path | str, **overrides: Any) -> Benchmark:  # noqa: ANN401
+    """Load a Benchmark from a file or by its name, and apply `override_topology` to it. Raises SpecError."""
+    document = load_document(resolve(path, kinds=["benchmark"]))
+    if not isinstance(document.spec, Benchmark):
+        raise SpecError([_wrong_kind(path, document.spec, "a Benchmark")])
+    return with_options(document, overrides) if overrides else document.spec
 
 
 def load_topology(path: Path | str, *, world: WorldName = "real", **overrides: Any) -> Topology:  # noqa: ANN401
@@ -387,15 +390,28 @@ class _FileLoader:
         if self._problems.found:
             return None
         topologies = {name: one if spec.uses_tls else without_tls(one) for name, one in topologies.items()}
-        for field, name in spec.references().items():
-            if spec.measure != "comparison" and topologies[name].control_plane.engine != "embedded":
-                message = f"{name!r} has a real control plane, which this measure does not support"
-                self._problems.report(field, message, allowed="control_plane: {engine: embedded}")
         spec = msgspec.structs.replace(spec, topologies=topologies, experiments=experiments)
         spec.check(self._problems.lines, self._problems.report)
         if not self._problems.found:
             check_benchmark(spec, self._problems.report)
-        return spec
+        return self._fidelity(spec) if isinstance(spec, Fidelity) else spec
+
+    def _fidelity(self, spec: Fidelity) -> Fidelity | None:
+        """Add both sides of the comparison that the file refers to."""
+        compared = self._reference(spec.comparison, Benchmark, "comparison")
+        if compared is None:
+            return None
+        if not isinstance(compared, Comparison):
+            message = f"{spec.comparison!r} has the measure {compared.measure}"
+            self._problems.report("comparison", message, allowed="a Benchmark with the measure comparison")
+            return None
+        document = self._references["comparison"]
+        return msgspec.structs.replace(
+            spec,
+            real=with_options(document, REAL, world="real", rounds=spec.real_rounds, full_rounds=None),
+            simulated=with_options(document, SIMULATED, world="sim", rounds=spec.rounds, full_rounds=None),
+            recorded_file=None if spec.recorded is None else str(self._path.parent.absolute() / spec.recorded),
+        )
 
     def _references_of(self, names: Mapping[str, str], cls: type[S]) -> dict[str, S]:
         """Load the files that several fields refer to. `names`: by field. Returns them by name."""

@@ -17,6 +17,7 @@ from ha.spec.benchmarks import (
     StoreThroughput,
 )
 from ha.spec.comparison import Comparison
+from ha.spec.fidelity import Fidelity
 from ha.spec.network_benchmark import NetworkBenchmark
 
 MEASURES: dict[MeasureName, type[Benchmark]] = {
@@ -25,6 +26,7 @@ MEASURES: dict[MeasureName, type[Benchmark]] = {
     "checker": CheckerSpeed,
     "comparison": Comparison,
     "failover": Failover,
+    "fidelity": Fidelity,
     "load-balancer": LoadBalancing,
     "memory": Memory,
     "mutants": Mutants,

@@ -1,0 +1,127 @@
+"""Whether a simulated comparison agrees with one on the real programs, cell by cell.
+
+A *cell* is one figure of one failure on one topology. Its value on each side is the median over the full rounds with a
+verdict. Short rounds are left out, because they end before a degradation or a takeover does.
+
+* Durations agree within 25 % of the real one, or within 0.5 s. Shares agree within 5 points.
+* "Until repair" agrees only with "until repair".
+* A figure that a side did not observe does not agree.
+* A takeover is a cell only if both sides observed one: whether a fault hits the holder of a Lease is chance.
+* The degradation is no cell if writes stop until repair on both sides. It would describe the seconds around the outage.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from math import inf
+from statistics import median_high
+from typing import NamedTuple
+
+from ha.history.comparison import ComparisonResult, FailureRun, GroupOutage
+
+UNTIL_REPAIR = inf
+_RELATIVE, _ABSOLUTE_S, _POINTS = 0.25, 0.5, 5.0
+_DIGITS = 9
+"""Rounding keeps a difference of exactly the tolerance within it."""
+OUTAGE, BAD_WRITES, DEGRADATION = "longest outage", "bad writes", "degradation"
+_TAKEOVERS = {
+    "Raft election": ("raft_election",),
+    "Lease takeover": ("controller_manager_takeover", "scheduler_takeover"),
+}
+
+
+class Cell(NamedTuple):
+    """`real` and `simulated`: seconds, or percent of the writes. None: not observed."""
+
+    failure: str
+    topology: str
+    figure: str
+    real: float | None
+    simulated: float | None
+
+    @property
+    def counts(self) -> bool:
+        """Whether the cell counts towards the target."""
+        return self.figure not in _TAKEOVERS or None not in (self.real, self.simulated)
+
+    @property
+    def is_zero(self) -> bool:
+        return self.real == self.simulated == 0
+
+    @property
+    def agrees(self) -> bool:
+        if self.real is None or self.simulated is None:
+            return False
+        if UNTIL_REPAIR in (self.real, self.simulated):
+            return self.real == self.simulated
+        tolerance = _POINTS if self.figure == BAD_WRITES else max(_ABSOLUTE_S, _RELATIVE * self.real)
+        return round(abs(self.simulated - self.real) - tolerance, _DIGITS) <= 0
+
+
+def cells(real: ComparisonResult | None, simulated: ComparisonResult) -> list[Cell]:
+    """Return the cells of the simulated failures. Two rows with the same experiment on a topology count once."""
+    found: dict[tuple[str, str], list[Cell]] = {}
+    for row in simulated.rows:
+        for topology, experiment in row.experiments.items():
+            if topology not in row.obstacles and (topology, experiment) not in found:
+                sides = (_full_runs(side, topology, experiment) for side in (real, simulated))
+                found[topology, experiment] = [Cell(row.title, topology, *one) for one in _figures(*sides)]
+    return [cell for some in found.values() for cell in some]
+
+
+def _full_runs(result: ComparisonResult | None, topology: str, experiment: str) -> list[FailureRun]:
+    own = (run for run in (result.runs if result else []) if (run.topology, run.experiment) == (topology, experiment))
+    return [run for run in own if not run.is_short and run.verdict != "inconclusive"]
+
+
+def _figures(
+    real: Sequence[FailureRun], simulated: Sequence[FailureRun]
+) -> Iterator[tuple[str, float | None, float | None]]:
+    def of_writes(figure: Callable[[Sequence[GroupOutage]], float | None]) -> tuple[float | None, float | None]:
+        return figure(_writes(real)), figure(_writes(simulated))
+
+    outages_s = of_writes(_outage_s)
+    yield OUTAGE, *outages_s
+    yield BAD_WRITES, *of_writes(_bad_percent)
+    if outages_s != (UNTIL_REPAIR, UNTIL_REPAIR):
+        yield DEGRADATION, *of_writes(_degradation_s)
+    for name, phases in _TAKEOVERS.items():
+        takeovers_s = _takeover_s(real, phases), _takeover_s(simulated, phases)
+        if takeovers_s != (None, None):
+            yield name, *takeovers_s
+
+
+def _writes(runs: Sequence[FailureRun]) -> list[GroupOutage]:
+    return [run.outages["write"] for run in runs if "write" in run.outages and run.outages["write"].observed]
+
+
+def _outage_s(writes: Sequence[GroupOutage]) -> float | None:
+    recovered_s = [one.longest_s for one in writes if one.recovered]
+    return _duration_s(recovered_s, len(writes), until_repair=any(one.until_repair for one in writes))
+
+
+def _bad_percent(writes: Sequence[GroupOutage]) -> float | None:
+    return _median([100 * one.bad_share for one in writes if one.bad_share is not None])
+
+
+def _degradation_s(writes: Sequence[GroupOutage]) -> float | None:
+    measured = [one for one in writes if one.degraded is not None]
+    ended = [one.degraded or [] for one in measured if not one.degraded_until_repair and not one.degraded_at_least_s]
+    ended_s = [max((window.length_s for window in windows), default=0.0) for windows in ended]
+    return _duration_s(ended_s, len(measured), until_repair=any(one.degraded_until_repair for one in measured))
+
+
+def _duration_s(ended_s: Sequence[float], rounds: int, *, until_repair: bool) -> float | None:
+    """As in the table of a comparison, a disturbance ends by itself if it did so in at least half of the rounds."""
+    if 2 * len(ended_s) >= rounds:
+        return _median(ended_s)
+    return UNTIL_REPAIR if until_repair else None
+
+
+def _takeover_s(runs: Sequence[FailureRun], phases: Sequence[str]) -> float | None:
+    return _median([run.recovery_s[phase] for run in runs for phase in phases if phase in run.recovery_s])
+
+
+def _median(values: Sequence[float]) -> float | None:
+    """The higher of two middle values. Their mean would be wrong if one is 0, which stands for no outage."""
+    return median_high(values) if values else None
