@@ -13,11 +13,6 @@ from ha.kube.volumes import STANDARD_CLASS
 if TYPE_CHECKING:
     from ha.cluster.plan import Plan
 
-_CLOUD_CONTROLLER_MANAGER = {
-    "metadata": {"name": "ha:cloud-controller-manager"},
-    "subjects": [{"kind": "User", "name": "system:cloud-controller-manager"}],
-    "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
-}
 _NODE_VOLUMES = "ha:node-volumes"
 _NODE_VOLUMES_ROLE = {  # our kubelet creates and removes the directories of volumes itself
     "metadata": {"name": _NODE_VOLUMES},
@@ -32,7 +27,6 @@ _NODE_VOLUMES_BINDING = {
 
 async def install(client: KubeClient, plan: Plan) -> None:
     """Create what is missing, and label the control planes. Raises ApiError and HttpError; call it again then."""
-    await _create(client, CLUSTER_ROLE_BINDING, _CLOUD_CONTROLLER_MANAGER, None)
     await _create(client, CLUSTER_ROLE, _NODE_VOLUMES_ROLE, None)
     await _create(client, CLUSTER_ROLE_BINDING, _NODE_VOLUMES_BINDING, None)
     await _create(client, STORAGE_CLASS, STANDARD_CLASS, None)

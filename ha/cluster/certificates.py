@@ -65,7 +65,7 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:  # noq
             issue(kubernetes, node, "kube-apiserver", API_SERVER, address, *_api_addresses(world, topology))
             issue(etcd, node, "kube-apiserver-etcd-client", Identity("kube-apiserver-etcd-client"))
             for component in _CANDIDATES:
-                issue(kubernetes, node, component, Identity(f"system:{component}"), address)
+                issue(kubernetes, node, component, _candidate(topology, component), address)
     by_port = {METRICS[component]: admin for component in (*_CANDIDATES, "kube-apiserver", "kubelet")}
     by_port[ETCD_CLIENT] = etcd.issue("admin", Identity("etcd-admin"))
     if (balancer := engine_of(topology, "load_balancer")).is_real and (node := "load-balancer") in topology.node_roles:
@@ -79,6 +79,12 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:  # noq
             components |= {(node, name): shared for node in topology.names("control-plane")}
         signer = world.authority("service-accounts").issue("signer", Identity("service-accounts"))
     return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem, service_accounts=signer)
+
+
+def _candidate(topology: Topology, component: str) -> Identity:
+    """A real API server has no role for the cloud-controller-manager. A binding would delay the first Lease."""
+    lacks_role = component == "cloud-controller-manager" and engine_of(topology, "control_plane").is_real
+    return Identity(f"system:{component}", (ADMINISTRATORS,) if lacks_role else ())
 
 
 def _api_addresses(world: World, topology: Topology) -> list[str]:
