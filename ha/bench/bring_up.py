@@ -12,7 +12,16 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from ha.bench.clusters import OURS, WITH_ETCD, on_real_programs, run_steps, running_cluster, sides, versions_of
+from ha.bench.clusters import (
+    OURS,
+    WITH_ETCD,
+    missing_reference,
+    on_real_programs,
+    run_steps,
+    running_cluster,
+    sides,
+    versions_of,
+)
 from ha.bench.measure import Measure, Measured, Session, rotated, row
 from ha.history import Event, MemberSample, NodeCondition, ReadyChange
 from ha.history.benchmark import FigureTable
@@ -87,11 +96,13 @@ def _summarize(spec: BringUp, session: Session[_Figures]) -> Measured:
 
     cases, lacking = _cases(spec)
     measured = {title: cases[title] for title in session.measured}
+    rows = [
+        row(title, "s", ready_s(title, OURS), ready_s(title, WITH_ETCD), at_most=case.at_most_s)
+        for title, case in measured.items()
+    ]
     return Measured(
-        rows=[
-            row(title, "s", ready_s(title, OURS), ready_s(title, WITH_ETCD), at_most=case.at_most_s)
-            for title, case in measured.items()
-        ],
+        rows=rows,
+        reference=missing_reference(rows),
         tables=[_table(session)],
         versions=versions_of(one for case in measured.values() for one in sides(case.topology, case.source).values()),
         notes=[f"Not measured: {title}: {reason}." for title, reason in lacking.items()],

@@ -17,6 +17,7 @@ from ha.etcd.errors import EtcdError
 from ha.experiment import worlds
 from ha.experiment.failures import unwrapped_errors
 from ha.history import Event
+from ha.history.benchmark import Row
 from ha.http import HttpError
 from ha.kube.errors import ApiError
 from ha.spec import Topology, benchmarks
@@ -60,6 +61,11 @@ def sides(topology: Topology, name: str) -> dict[str, Topology]:
     if engine_of(topology, "etcd").is_real:
         return {OURS: topology}
     return {OURS: topology, WITH_ETCD: with_real_etcd(topology, name)}
+
+
+def missing_reference(rows: Sequence[Row]) -> str | None:
+    """Return what a report says instead of the reference, if no row has one."""
+    return None if any(row.reference_rounds for row in rows) else "none, because the cluster has the real etcd"
 
 
 def on_real_programs(topology: Topology, name: str) -> Topology | str:

@@ -54,11 +54,13 @@ class Listener(Protocol):
 
 
 class Measured(msgspec.Struct, frozen=True, kw_only=True):
-    """The content of a report. `versions`: those of the reference."""
+    """The content of a report. `versions`: those of the real programs."""
 
     rows: list[Row]
     tables: list[FigureTable] = []
     versions: dict[str, str] = {}
+    reference: str | None = None
+    """Replaces that of the measure."""
     notes: list[str] = []
     lacks_target: bool = False
     """Whether a case with a target could not run."""

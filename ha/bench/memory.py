@@ -21,6 +21,7 @@ from ha.bench.clusters import (
     OURS,
     WITH_ETCD,
     RunningCluster,
+    missing_reference,
     on_real_programs,
     run_steps,
     running_cluster,
@@ -166,6 +167,7 @@ def _summarize(spec: Memory, session: Session[_Figures]) -> Measured:
     return Measured(
         rows=rows,
         tables=tables,
+        reference=missing_reference(rows),
         versions=versions_of(one for case in session.measured for one in sides(cases[case], spec.topology).values()),
         notes=[] if lacking is None else [f"Not measured on the real programs: {lacking}."],
         lacks_target=lacking is not None and spec.real != RealMemory(),

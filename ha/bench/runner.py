@@ -75,7 +75,7 @@ def bench(
             name=spec.name,
             question=spec.question,
             measure=spec.measure,
-            reference=measure.reference,
+            reference=measured.reference or measure.reference,
             rounds=spec.rounds,
             parameters=_parameters(spec),
             rows=measured.rows,

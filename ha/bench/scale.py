@@ -19,7 +19,7 @@ import numpy as np
 import trio
 
 from ha.bench import hollow_nodes
-from ha.bench.clusters import RunningCluster, run_steps, running_cluster, sides, versions_of
+from ha.bench.clusters import RunningCluster, missing_reference, run_steps, running_cluster, sides, versions_of
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.cluster.ports import METRICS
 from ha.concurrency import background
@@ -185,7 +185,9 @@ def _summarize(spec: Scale, session: Session[_Sides]) -> Measured:
         figures_from=2,
         rows=[[case.title, side, *_cells(case, figures, side)] for case in cases for side in topologies],
     )
-    return Measured(rows=rows, tables=[table], versions=versions_of(topologies.values()))
+    return Measured(
+        rows=rows, reference=missing_reference(rows), tables=[table], versions=versions_of(topologies.values())
+    )
 
 
 def _cells(case: ScaleCase, figures: Callable[..., list[float]], side: str) -> Sequence[float]:
