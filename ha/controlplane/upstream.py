@@ -17,7 +17,9 @@ from ha.http import Client, HttpError
 from ha.world import Address, Credentials, Host, with_tls
 
 _STARTED = "started"
-_POLL_S, _REQUEST_S = 0.1, 5.0
+_POLL_S = 0.25
+"""Each /readyz runs all checks of a server that is short of processor time, and two processes poll each server."""
+_REQUEST_S = 5.0
 
 
 class Dependency(msgspec.Struct, frozen=True):
