@@ -40,9 +40,9 @@ def with_options(document: Document, options: Mapping[str, Any], **fields: objec
     spec = document.spec
     assert isinstance(spec, Benchmark)
     _check_options(spec, options, str(document.path))
-    if isinstance(spec, Comparison) and spec.real:  # the field would override the options
+    if isinstance(spec, Comparison) and spec.programs == "real":  # the field would override the options
         chosen = {name: value for name in _FIELDS if (value := getattr(spec, name)) is not None}
-        options, spec = {"real": True, **chosen, **options}, msgspec.structs.replace(spec, real=False)
+        options, spec = {"real": True, **chosen, **options}, msgspec.structs.replace(spec, programs=None)
     topologies = {}
     for field, name in spec.references().items():
         written = document.references[field].spec  # it still has its TLS, which a real API server needs

@@ -34,6 +34,12 @@ def test_other_measures_refuse_real(name: str) -> None:
         load_benchmark(name, real=True)
 
 
+def test_an_option_overrides_the_programs_of_a_comparison() -> None:
+    spec = load_benchmark("frozen-member", load_balancer="embedded")
+    assert isinstance(spec, Comparison)
+    assert [engine.name for engine in real_engines(spec.shapes[0])] == ["etcd", "kubernetes"]
+
+
 def test_the_real_etcd_is_not_compared_with_itself() -> None:
     with pytest.raises(SpecError, match="which is the reference"):
         load_benchmark("store-throughput", engine="etcd")
