@@ -31,7 +31,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, NODE, Object
 from ha.node.kubelet.config import Config as KubeletConfig
 from ha.spec import Topology
-from ha.spec.benchmarks import Scale, ScaleCase
+from ha.spec.scale_benchmark import Scale, ScaleCase
 
 _PROGRAM = "ha.bench.hollow_nodes:serve"
 _NAMESPACE = "default"

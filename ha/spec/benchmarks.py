@@ -37,8 +37,6 @@ MeasureName: TypeAlias = Literal[
     "store-throughput",
 ]
 _Factor: TypeAlias = Annotated[float, Meta(gt=0)]
-PODS_PER_NODE = 110
-"""The kubelet's default."""
 _REFERENCE = "A name of the catalogue, or a path relative to this file."
 _IF_INSTALLED = "Where a real program is missing, the result names it and has the other figures."
 TIMINGS = "A preset. Default: the timings of the topology."
@@ -111,7 +109,7 @@ def _check_store_alone(topology: Topology, path: str, report: Report) -> None:
     _check_engine(topology, path, report)
 
 
-def _check_control_plane(topology: Topology, report: Report) -> None:
+def check_control_plane(topology: Topology, report: Report) -> None:
     if topology.store_alone:
         message = f"{topology.name!r} has no API server to create objects"
         report("topology", message, allowed="a topology with a control plane")
@@ -357,7 +355,7 @@ class Memory(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     real: Annotated[RealMemory | None, Meta(description=f"A further case. {_IF_INSTALLED}")] = None
 
     def check(self, _present: Mapping[str, int], report: Report, /) -> None:
-        _check_control_plane(self.shape, report)
+        check_control_plane(self.shape, report)
         if self.real is not None:
             rules.topology(override_topology(self.shape, real=True), below("real", report))
 
@@ -378,36 +376,6 @@ class Mutants(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=True, kw_
 
     def check(self, _present: Mapping[str, int], report: Report, /) -> None:
         rules.simulated(self.shape, report, "topology")
-
-
-class ScaleCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The size of a cluster."""
-
-    nodes: Annotated[int, Meta(ge=1, le=5000, description="The number of nodes.")]
-    pods: Annotated[int, Meta(ge=1, le=150_000, description="The number of Pods, in Deployments of 100.")]
-
-    @property
-    def title(self) -> str:
-        return f"{self.pods:,} Pods on {self.nodes:,} nodes"
-
-
-class Scale(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """How long a control plane takes to start many Pods on many nodes, and how responsive its API stays. The kubelets
-    are real; their containers do nothing. The reference is the same control plane with the real etcd.
-    """
-
-    cases: Annotated[list[ScaleCase], Meta(min_length=1, description="The sizes to measure.")]
-    api_p99_at_most_s: Annotated[
-        Period, Meta(description="Target: the 99th percentile of the latency of requests for a single object.")
-    ] = field(name="api_p99_at_most", default=1.0)
-
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
-        _check_control_plane(self.shape, report)
-        report_duplicates([case.title for case in self.cases], "cases", "case", report)
-        for i, case in enumerate(self.cases):
-            if case.pods > case.nodes * PODS_PER_NODE:
-                allowed = f"at most {PODS_PER_NODE} per node"
-                report(f"cases[{i}].pods", f"{case.pods:,} Pods do not fit on {case.nodes:,} nodes", allowed=allowed)
 
 
 class SimulationCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -12,13 +12,13 @@ from ha.spec.benchmarks import (
     MeasureName,
     Memory,
     Mutants,
-    Scale,
     SimulationSpeed,
     StoreThroughput,
 )
 from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
 from ha.spec.network_benchmark import NetworkBenchmark
+from ha.spec.scale_benchmark import Scale
 
 MEASURES: dict[MeasureName, type[Benchmark]] = {
     "api": Api,

@@ -7,8 +7,8 @@ from ha.bench.scale import measure_start
 from ha.cluster.cluster import Cluster
 from ha.cluster.plan import plan
 from ha.cluster.view import View
-from ha.spec.benchmarks import ScaleCase
 from ha.spec.load import load_topology
+from ha.spec.scale_benchmark import ScaleCase
 from ha.world.sim import open_world, simulate
 
 
