@@ -83,6 +83,8 @@ class RoundRobinClient(EtcdClient):
         super().__init__(net, endpoints, timeout_s=READ_TIMEOUT_S * time_scale)
         self._host, self._keepalive, self._time_scale = host, keepalive, time_scale
         self._peers = [Peer(net, host.net, address, time_scale=time_scale) for address in endpoints]
+        self.connected = trio.Event()
+        """Set after the first handshake with any member."""
         self._channels: dict[bytes, _Channel] = {}
         self._opened, self._to_run = trio.open_memory_channel[Connection](inf)
 
@@ -92,12 +94,13 @@ class RoundRobinClient(EtcdClient):
             for peer in self._peers:
                 nursery.start_soon(peer.run)
             await self._wait_first_member()
+            self.connected.set()
             async for connection in self._to_run:
                 nursery.start_soon(connection.run)
         raise AssertionError("the channel of connections stays open")
 
     async def _wait_first_member(self) -> None:
-        """Poll without backoff. The testbed also starts the real API server only when a member responds."""
+        """Unlike upstream, poll without backoff, so that a cluster starts quickly."""
 
         async def poll(peer: Peer) -> None:
             while not await peer.ping():
@@ -140,6 +143,7 @@ class RoundRobinClient(EtcdClient):
             def record_read() -> None:
                 connection.read_s = trio.current_time()
 
+            record_read()
             reader.ignore_silence(on_data=record_read)
             if connection.is_ready:
                 with connection.stream() as scope:

@@ -16,7 +16,7 @@
     node_proxy                                              logs and commands of Pods, from the kubelet
     proxying                                                requests to Pods, Services and Nodes
     computed, resource_metrics                              objects that are not stored
-    health, discovery, openapi, bootstrap                   the server itself
+    health, discovery, openapi, bootstrap, starting         the server itself
 
 Guarantees:
 
@@ -30,7 +30,7 @@ Guarantees:
 
 from __future__ import annotations
 
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 from functools import partial
 
 import msgspec
@@ -49,6 +49,7 @@ from ha.controlplane.apiserver.reading import Reader
 from ha.controlplane.apiserver.registry import Registry
 from ha.controlplane.apiserver.served import ServedKinds
 from ha.controlplane.apiserver.server import Server
+from ha.controlplane.apiserver.starting import BOOTSTRAP_S, CONNECT_S, record_started, start_limit
 from ha.controlplane.apiserver.store import Store, StoreClient, compact_periodically
 from ha.controlplane.apiserver.strategies import make_strategies
 from ha.controlplane.apiserver.watching import Watches
@@ -79,9 +80,9 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """For its port and for kubelets. None: no TLS."""
     etcd_tls: Credentials | None = None
     etcd_keepalive: Keepalive | None = None
-    """With it, the server has upstream's etcd client and health checks. None: the hardened ones."""
+    """With it, the server has upstream's etcd client, health checks and limits for its start. None: hardened."""
     time_scale: float = 1.0
-    """The factor for the durations that upstream's client and health checks have as constants."""
+    """The factor for the durations that upstream has as constants."""
     store_request_timeout_s: float = 5.0
     store_probe_period_s: float = 0.5
     store_probe_window_s: float = 1.5
@@ -112,6 +113,9 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
         )
     async with aclosing(client), trio.open_nursery() as nursery:
         nursery.start_soon(client.run)
+        if isinstance(client, RoundRobinClient):
+            with start_limit(host, CONNECT_S * config.time_scale):
+                await client.connected.wait()
         await run(host, config, client, task_status=task_status)
 
 
@@ -123,7 +127,7 @@ async def run(
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Like `serve`, with a given client of the store."""
-    store = Store(client)
+    store, is_upstream = Store(client), config.etcd_keepalive is not None
     service_cidr = config.service_cidr or host.shared_subnet or _SERVICE_CIDR
     strategies = make_strategies(
         service_cidr=service_cidr,
@@ -139,7 +143,7 @@ async def run(
     system_objects = SystemObjects(
         registry, host, service_cidr=service_cidr, endpoint=endpoint, daemon_sets=config.daemon_sets
     )
-    make_health = Health if config.etcd_keepalive is None else partial(UpstreamHealth, time_scale=config.time_scale)
+    make_health = partial(UpstreamHealth, time_scale=config.time_scale) if is_upstream else Health
     health = make_health(store, cache, period_s=config.store_probe_period_s, window_s=config.store_probe_window_s)
     served = ServedKinds(strategies, cache, address=f"{host.address}:{config.port}")
     definitions = Definitions(registry, cache, served, host.log)
@@ -156,8 +160,11 @@ async def run(
     )
 
     async def create_system_objects() -> None:
-        access.tokens.key, revision = await system_objects.create()
-        await cache.wait_revision(revision)
+        with start_limit(host, BOOTSTRAP_S * config.time_scale) if is_upstream else nullcontext():
+            access.tokens.key, revision = await system_objects.create()
+            await cache.wait_revision(revision)
+        if is_upstream:
+            await record_started(host)
         health.bootstrapped = True
         await system_objects.keep()
 

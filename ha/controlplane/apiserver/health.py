@@ -36,6 +36,7 @@ _CHECK_TIMEOUT_S = 2.0
 """``--etcd-healthcheck-timeout`` and ``--etcd-readycheck-timeout``."""
 _CHECK_TIMEOUT_MIN_S = 0.5
 """For fast timings. With a shorter timeout, a busy machine would look like a dead store."""
+_BOOTSTRAP = "poststarthook/start-system-namespaces-controller"
 _TEXT = "text/plain; charset=utf-8"
 _HEADERS = {"Cache-Control": "no-cache, private", "X-Content-Type-Options": "nosniff"}
 
@@ -76,7 +77,7 @@ class Health:
             "ping": True,
             "etcd": self.store_serves,
             "informer-sync": self._cache.synced,
-            "poststarthook/start-system-namespaces-controller": self.bootstrapped,
+            _BOOTSTRAP: self.bootstrapped,
         }
 
 
@@ -124,7 +125,7 @@ class UpstreamHealth(Health):
     async def handle(self, request: Request) -> Response:
         endpoint, _, single = request.path.strip("/").partition("/")
         excluded = parse_qs(request.target.partition("?")[2]).get("exclude", [])
-        checks = {"ping": True, "etcd": False}
+        checks = {"ping": True, "etcd": False, _BOOTSTRAP: self.bootstrapped}
         if endpoint == "readyz":
             checks |= {"etcd-readiness": False, **self._readiness()}
         for name, check in self._checks.items():

@@ -158,3 +158,17 @@ async def test_leader_paused_past_its_lease_writes_nothing(
         await client.create(CONFIG_MAP, {"metadata": {"name": "after"}}, "default")
     assert (await client.get(CONFIG_MAP, "before", "default"))["metadata"]["name"] == "before"
     await client.aclose()
+
+
+async def test_optimistic_leader_reads_the_lease_only_after_a_conflict(
+    autojump_clock: MockClock, world: FakeWorld, client: KubeClient, api: FakeApi, nursery: trio.Nursery
+) -> None:
+    elector = LeaderElector(client, "kube-scheduler", "c", host=world.host("c"), renews_optimistically=True)
+    nursery.start_soon(elector.run, trio.sleep_forever)
+    await trio.sleep(1)
+    api.requests.clear()
+    await trio.sleep(2)
+    api.put(LEASE, api.get(LEASE, "kube-scheduler", "kube-system"))
+    await trio.sleep(4)
+    assert [method for method, _ in api.requests] == ["PUT", "PUT", "GET", "PUT", "PUT"]
+    assert elector.holds_lease()
