@@ -30,6 +30,13 @@ helm upgrade app chart --set replicaCount=2 => REVISION: 2
 helm rollback app 1 => success
 helm uninstall app => uninstalled
 """
+METRICS = """
+kubectl top nodes =~ worker-1 +\\d+m
+kubectl api-resources => NodeMetrics
+kubectl create namespace $NAME-empty => created
+kubectl delete namespace $NAME-empty --timeout=60s => deleted
+"""
+"""Discovery and the deletion of a namespace fail while an aggregated API is unavailable."""
 
 
 def run_script(script: str, kubectl: Path, kubeconfig: Path, name: str, directory: Path) -> int:
@@ -78,7 +85,7 @@ def test_clients_work_while_the_node_of_the_etcd_leader_is_down(name: str, custo
     ):
         try:
             assert "control-plane" in fault.stdout.readline()
-            run_script(main + HELM, RECENT / "kubectl", kubeconfig, name, tmp_path)
+            run_script(main + HELM + METRICS, RECENT / "kubectl", kubeconfig, name, tmp_path)
             run_program("official", kubeconfig, name, custom)
             if os.getuid() == 0:  # this cluster has a load balancer, unlike the shared one
                 assert_every_port_refuses_other_users(kubeconfig)

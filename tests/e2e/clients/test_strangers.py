@@ -49,7 +49,8 @@ def assert_every_port_refuses_other_users(kubeconfig: Path) -> None:
 
 def test_a_fault_needs_the_token(kubeconfig: Path) -> None:
     state = state_of(kubeconfig)
-    fault = json.dumps({"fault": "clock-offset", "at": 0, "offset": 0.001, "target": {"select": "control-plane"}})
+    target = {"select": "control-plane-1", "component": "kube-scheduler"}
+    fault = json.dumps({"fault": "pause", "at": 0, "target": target})  # it ends with the connection
     for prefix, is_injected in (("", False), ("wrong ", False), (f"{state['token']} ", True)):
         with socket.create_connection(Address.parse(state["chaos"]), timeout=10) as keeper:
             keeper.sendall(f"{prefix}{fault}\n".encode())
