@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cli.ha import COMMAND
-from tests.e2e.clients.conftest import RECENT, running_cluster
+from tests.e2e.clients.conftest import RECENT, is_real, running_cluster
 from tests.e2e.clients.test_python_clients import run_program
 from tests.e2e.clients.test_strangers import assert_every_port_refuses_other_users
 from tests.programs import require
@@ -21,6 +21,8 @@ from tests.programs import require
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
 
 SCRIPT = Path(__file__).with_name("everyday.txt")
+DEAD_WATCH_S = 30 + 15
+"""With upstream's timings, kube-proxy needs this time to notice that its API server is gone: see `ha.kube.client`."""
 HELM = """
 helm create chart => Creating
 sed -i '/httpGet:/i\\  periodSeconds: 1' chart/values.yaml =>
@@ -39,7 +41,7 @@ kubectl delete namespace $NAME-empty --timeout=60s => deleted
 """Discovery and the deletion of a namespace fail while an aggregated API is unavailable."""
 
 
-def run_script(script: str, kubectl: Path, kubeconfig: Path, name: str, directory: Path) -> int:
+def run_script(script: str, kubectl: Path, kubeconfig: Path, name: str, directory: Path, retry_s: float = 30) -> int:
     """Run the commands of a script, and return their number."""
     environment = os.environ | {
         "HOME": str(directory),
@@ -51,7 +53,7 @@ def run_script(script: str, kubectl: Path, kubeconfig: Path, name: str, director
     lines = [line for line in script.splitlines() if line and not line.startswith("#")]
     for line in lines:
         command, mode, expected = re.split(r" =([>!~]) ?", line)
-        deadline = time.monotonic() + (30 if mode == "~" else 0)
+        deadline = time.monotonic() + (retry_s if mode == "~" else 0)
         while True:
             done = subprocess.run(
                 ["bash", "-c", command],
@@ -85,7 +87,8 @@ def test_clients_work_while_the_node_of_the_etcd_leader_is_down(name: str, custo
     ):
         try:
             assert "control-plane" in fault.stdout.readline()
-            run_script(main + HELM + METRICS, RECENT / "kubectl", kubeconfig, name, tmp_path)
+            retry_s = 30 + (DEAD_WATCH_S if is_real(kubeconfig) else 0)
+            run_script(main + HELM + METRICS, RECENT / "kubectl", kubeconfig, name, tmp_path, retry_s)
             run_program("official", kubeconfig, name, custom)
             if os.getuid() == 0:  # this cluster has a load balancer, unlike the shared one
                 assert_every_port_refuses_other_users(kubeconfig)
