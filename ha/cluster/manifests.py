@@ -62,13 +62,13 @@ _REQUESTS = {
 """The resources that kubeadm requests. It requests none for the other components."""
 
 
-def daemons(plan: Plan, node: str) -> dict[str, Daemon]:
+def daemons(plan: Plan, node: str, read_idle_s: float | None) -> dict[str, Daemon]:
     """What the DaemonSets run on a node, by image."""
-    config = msgspec.json.encode(_proxy(plan, node)).decode()
+    config = msgspec.json.encode(_proxy(plan, node, read_idle_s)).decode()
     return {_PROXY_IMAGE: Daemon("kube-proxy", PROXY, config)}
 
 
-def _proxy(plan: Plan, node: str) -> proxy.Config:
+def _proxy(plan: Plan, node: str, read_idle_s: float | None) -> proxy.Config:
     timings = plan.topology.timings
     return proxy.Config(
         node_name=node,
@@ -77,6 +77,7 @@ def _proxy(plan: Plan, node: str) -> proxy.Config:
         health_port=KUBE_PROXY,
         min_sync_period_s=timings.proxy_min_sync,
         client_timeout_s=timings.client_timeout,
+        read_idle_s=read_idle_s,
     )
 
 

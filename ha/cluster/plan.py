@@ -14,7 +14,7 @@ from ha.cluster import manifests
 from ha.cluster.certificates import Certificates
 from ha.cluster.engines import BALANCERS, CONTROL_PLANES, STORES
 from ha.cluster.engines.balancer import Balancer
-from ha.cluster.engines.control_plane import ControlPlane
+from ha.cluster.engines.control_plane import ControlPlane, time_scale
 from ha.cluster.engines.store import Store
 from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS
 from ha.history.result import NodeRecord
@@ -33,6 +33,8 @@ STATIC_POD_IMAGES = manifests.images(dict(sorted(one for e in _STATIC_POD_ENGINE
 PROGRAMS = {KUBELET, _CONTAINER, manifests.PROXY, *manifests.POD_IMAGES.values(), *STATIC_POD_IMAGES.values()}.union(
     *(engine.programs.values() for engine in BALANCERS.values())
 )
+_READ_IDLE_S = 30.0
+"""Silence after which client-go pings its connection."""
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _EXCLUDE_FROM_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
 
@@ -172,7 +174,8 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
     launches = draft.store.launch(draft, name) if name in draft.members else []
     if name in draft.api_servers:
         launches += draft.control_plane.launch(draft, name)
-    daemons = {} if role == "etcd" else manifests.daemons(draft, name)
+    read_idle_s = None if draft.topology.is_hardened else _READ_IDLE_S * time_scale(timings)
+    daemons = {} if role == "etcd" else manifests.daemons(draft, name, read_idle_s)
     labels, taints = {}, []
     if role == "control-plane":
         labels = {} if draft.control_plane.restricts_node_labels else draft.control_plane_labels
@@ -200,6 +203,7 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
         container_backoff_s=timings.container_backoff,
         container_backoff_max_s=timings.container_backoff_max,
         client_timeout_s=timings.client_timeout,
+        read_idle_s=read_idle_s,
     )
     return NodePlan(
         name=name,

@@ -52,3 +52,5 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     container_backoff_s: float = 10.0
     container_backoff_max_s: float = 300.0
     client_timeout_s: float = 2.0
+    read_idle_s: float | None = None
+    """See `KubeClient`. None: a failed heartbeat ends the watches instead, and times out sooner."""

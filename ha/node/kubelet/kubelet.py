@@ -56,9 +56,16 @@ class _ApiParts:
 
     def __init__(self, kubelet: Kubelet, host: Host, config: Config, server: Address) -> None:
         net, timeout_s = with_tls(host.net, config.tls), config.client_timeout_s
-        self.client = client = KubeClient(net, server, user_agent="kubelet", timeout_s=timeout_s)
+        self.client = client = KubeClient(
+            net, server, user_agent="kubelet", timeout_s=timeout_s, read_idle_s=config.read_idle_s
+        )
+        has_pings = config.read_idle_s is not None
+        heartbeat_s = config.node_status_update_s if has_pings else min(timeout_s, config.node_lease_renew_s)
         self._lease_client = KubeClient(
-            net, server, user_agent="kubelet/heartbeat", timeout_s=min(timeout_s, config.node_lease_renew_s)
+            net,
+            server,
+            user_agent="kubelet/heartbeat",
+            timeout_s=heartbeat_s,
         )
         self.pods = Informer(
             client,
@@ -74,7 +81,7 @@ class _ApiParts:
             config,
             host=host,
             node=lambda: self.registration.node,
-            on_connection_failure=client.reset,
+            on_connection_failure=None if has_pings else client.reset,
         )
         self.events = EventRecorder(client, "kubelet", host=host)
         self.status_manager = StatusManager(client, self.pods, kubelet.static_pods, host=host)
