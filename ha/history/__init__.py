@@ -236,6 +236,8 @@ class ComponentExit(_Event, frozen=True, tag="exit"):
     pid: int
     code: int | None
     signal: int | None
+    cause: str | None = None
+    """The documented reaction that the logs show, such as a failed probe. Empty: none. None: they were not read."""
 
 
 class MemberHash(_Event, frozen=True, tag="hash"):

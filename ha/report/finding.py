@@ -222,7 +222,7 @@ def _observed(run: Run, window: Window) -> str:
         if not window.start_s - lead_s <= event.at_s <= window.end_s:
             continue
         if isinstance(event, ComponentExit):
-            return f"when {event.process} on {event.node} exited"
+            return f"when {event.process} on {event.node} exited" + (f" ({event.cause})" if event.cause else "")
         if isinstance(event, BackendChange) and not event.up:
             return f"when the load balancer removed {event.backend}"
         if isinstance(event, NodeCondition) and event.ready != "True":

@@ -404,6 +404,10 @@ class World(Protocol):
         """Wait until a process of this name, on any node, logs a new line that contains the text."""
         ...
 
+    def read_log(self, node: str, process: str, position: int) -> tuple[str, int]:
+        """Return the log of a process from a position on, and the next position. Of a long text, only the end."""
+        ...
+
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         """Signal one process of a node, or all of them at once, and wait until the effect was observed.
 

@@ -63,6 +63,7 @@ from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import WorldLostError, ZygoteClient
 from ha.world.real.zygote.process import ZygoteProcess
 
+_LOG_END_BYTES = 1024 * 1024
 _SIGNAL_S = 10.0
 """How long a signal may take. A terminated program first cleans up, and no signal interrupts a sync of the disk."""
 _CLOSE_S = 2.0
@@ -161,6 +162,14 @@ class RealWorld:
         logs = self._directory / "logs"
         file, line = await wait_line([logs / node / f"{process}.log" for node in self._setup.nodes], text)
         return {"node": file.parent.name, "line": line}
+
+    def read_log(self, node: str, process: str, position: int) -> tuple[str, int]:
+        try:
+            with (self._directory / "logs" / node / f"{process}.log").open("rb") as file:
+                file.seek(max(position, file.seek(0, os.SEEK_END) - _LOG_END_BYTES))
+                return file.read().decode(errors="replace"), file.tell()
+        except FileNotFoundError:
+            return "", position
 
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         return await self._disturbances.wipe(node, process=process)

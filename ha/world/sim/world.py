@@ -44,6 +44,7 @@ from ha.world.disturbances import (
     DiskDisturbance,
     affects_disk,
 )
+from ha.world.log_format import log_line
 from ha.world.sim.disk import SimDisk
 from ha.world.sim.disturbances import SimDisturbances
 from ha.world.sim.host import SimHost
@@ -422,6 +423,10 @@ class SimWorld:
 
     async def wait_log(self, process: str, text: str) -> Evidence:
         return await self._log_watch.wait(process, text)
+
+    def read_log(self, node: str, process: str, position: int) -> tuple[str, int]:
+        lines = [log_line("", *line[3:]) for line in self.logs[position:] if line[1:3] == (node, process)]
+        return b"".join(lines).decode(), len(self.logs)
 
     def record_log(self, host: SimHost, message: str, fields: dict[str, object]) -> None:
         self._log_watch.add(host.node, host.process, message, fields)
