@@ -9,6 +9,9 @@ down, and a fault without a record would not count in the verdict. A fault that 
 cuts it short is not attested.
 
 A single process that was killed is restarted. A task watches for that, and records the time.
+
+A pause of a single process ends when the system replaces that process because it does not respond. The fault is then
+undone early, so that the new process runs. A throttle applies to the new process too, as a CPU limit does.
 """
 
 from __future__ import annotations
@@ -19,7 +22,7 @@ from typing import Literal
 import msgspec
 import trio
 
-from ha.chaos.actions import Action, cut_links
+from ha.chaos.actions import Action, PauseAction, cut_links
 from ha.chaos.faults import ACTIONS, Occurrence
 from ha.chaos.targets import Victim, resolve
 from ha.concurrency import gather
@@ -119,6 +122,8 @@ class Injector:
                 continue
             for victim in active.crashed:
                 watchers.start_soon(self._watch_restart, active, victim)
+            if fault.fault == "pause" and fault.target.component is not None and self._supervisor.has_probes:
+                watchers.start_soon(self._watch_replacements, active)
             if fault.for_s is not None:
                 if not is_crash(fault):
                     planned_s = min(fault.for_s, load_s - at_s)
@@ -132,6 +137,14 @@ class Injector:
         assert victim.process is not None
         await self._supervisor.world.wait_started(victim.node, victim.process)
         self._record_restart(active, victim)
+
+    async def _watch_replacements(self, active: _Active) -> None:
+        async for node, end in self._supervisor.world.exits():
+            if not active.actions:
+                return
+            paused = PauseAction(Victim(node, end.name))
+            if paused in active.actions and self._supervisor.replaces(node, end):
+                await self._undo(active, [paused], {"replaced": {str(paused): end.pid}})
 
     def _record_restart(self, active: _Active, victim: Victim) -> None:
         if (killed_s := active.crashed.pop(victim, None)) is not None:
@@ -204,13 +217,13 @@ class Injector:
                 with trio.CancelScope(shield=True):
                     await self._undo(active, disabling)
 
-    async def _undo(self, active: _Active, actions: Sequence[Action]) -> None:
+    async def _undo(self, active: _Active, actions: Sequence[Action], reason: Evidence | None = None) -> None:
         """Undo some or all actions of an injection."""
         ended = list(actions)
         active.actions = [action for action in active.actions if action not in ended]
         if not active.actions and active in self._active:
             self._active.remove(active)
-        await self._perform(active, "undo", ended)
+        await self._perform(active, "undo", ended, reason)
 
     async def _perform(
         self,
@@ -236,7 +249,8 @@ class Injector:
 
     async def _undo_all(self) -> None:
         for active in reversed(self._active.copy()):
-            await self._undo(active, active.actions)
+            if active.actions:  # its process may have been replaced meanwhile
+                await self._undo(active, active.actions)
 
     async def _run_concurrently(
         self, what: Literal["inject", "undo"], actions: Sequence[Action]

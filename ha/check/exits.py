@@ -2,8 +2,14 @@
 
 A fault explains an exit if it hit the component or its node, can end processes, and was in force or ended less than
 `GRACE_S` before. Faults of a disk can: a store must stop on a failing disk. Faults of links and clocks, and slow disks,
-cannot. Components that lead by a Lease exit when they lose it, whatever the fault hit. That is how leader election
-works.
+cannot.
+
+Kubernetes also ends components on purpose, whatever the fault hit. Such an exit is no crash if the logs show its cause:
+
+* The kubelet restarts a component that fails its probe.
+* An API server exits if etcd does not serve at its start.
+* A component that leads by a Lease exits when it loses it, or if its API server does not serve at its start. The real
+  programs word the latter in many ways, so it is enough that this API server was seen unready shortly before.
 """
 
 from __future__ import annotations
@@ -11,11 +17,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import inf
 
-from ha.history import ComponentExit, Event
+from ha.history import ComponentExit, Event, ReadyChange
 from ha.history.result import FaultRecord, NodeRecord
 from ha.spec.faults import INSTANT, OF_PROCESSES
 
 GRACE_S = 1.0
+FAILED_PROBE = "it failed its liveness or startup probe"
+NO_ETCD = "etcd did not serve at its start"
+LOST_LEASE = "it lost its Lease"
+NO_API_SERVER = "its API server did not serve at its start"
 
 _ENDS_PROCESSES = {*OF_PROCESSES, "disk-full", "disk-error", "bit-flip", "torn-write"}
 _LEADS_BY_LEASE = {"kube-scheduler", "kube-controller-manager", "cloud-controller-manager"}
@@ -25,14 +35,28 @@ def unexplained(
     events: Sequence[Event], faults: Sequence[FaultRecord], nodes: Sequence[NodeRecord]
 ) -> list[ComponentExit]:
     """The exits of components that no fault explains, in order. The processes of Pods are ignored."""
-    components = {node.name: set(node.components) - _LEADS_BY_LEASE for node in nodes}
+    components = {node.name: node.components for node in nodes}
     return [
         event
         for event in events
         if isinstance(event, ComponentExit)
         and event.process in components.get(event.node, ())
         and not any(_explains(fault, event) for fault in faults)
+        and not _is_reaction(event, events, faults)
     ]
+
+
+def _is_reaction(end: ComponentExit, events: Sequence[Event], faults: Sequence[FaultRecord]) -> bool:
+    if end.process not in _LEADS_BY_LEASE:  # a component that hangs without any fault has a bug
+        return bool(end.cause) and any(fault.injected_s <= end.at_s for fault in faults)
+    if end.cause != "":  # None: histories of earlier releases have no causes
+        return True
+    changes = [one for one in events if isinstance(one, ReadyChange) and one.node == end.node]
+    ends_s = [*(one.at_s for one in changes[1:]), inf]
+    return any(
+        not change.ready and change.at_s - GRACE_S <= end.at_s <= until_s + GRACE_S
+        for change, until_s in zip(changes, ends_s, strict=False)
+    )
 
 
 def _explains(fault: FaultRecord, event: ComponentExit) -> bool:

@@ -10,11 +10,14 @@ from contextlib import aclosing
 
 import trio
 
+from ha.check.exits import FAILED_PROBE
 from ha.cluster.certificates import issue_certificates
+from ha.cluster.exit_causes import ExitCauses
 from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
+from ha.cluster.probes import grace_period_s
 from ha.cluster.view import View, fetch, is_api_server_ready, member_status
 from ha.cluster.workloads import drivers
 from ha.etcd.client import EtcdClient
@@ -31,7 +34,7 @@ from ha.spec.faults import FAULT_KINDS
 from ha.spec.rules import hits_member_links
 from ha.system import EventLog, Supervisor, poll_ready
 from ha.workload import Context, Driver
-from ha.world import Credentials, Host, World
+from ha.world import Credentials, Host, ProcessExit, World
 
 _PROBE_KEY = b"ha-ready"
 
@@ -82,9 +85,12 @@ class Cluster(Supervisor):
 
     def __init__(self, world: World, plan: Plan) -> None:
         timings = plan.topology.timings
-        super().__init__(
-            world, plan.nodes, backoff_s=timings.container_backoff, backoff_max_s=timings.container_backoff_max
-        )
+        restart_s = timings.container_backoff_max
+        if not plan.topology.is_hardened:  # an API server backs off as well, while its etcd does
+            restart_s += timings.container_backoff_max + grace_period_s(timings)
+        super().__init__(world, plan.nodes, backoff_s=timings.container_backoff, backoff_max_s=restart_s)
+        self.has_probes = not plan.topology.is_hardened
+        self._exit_causes = ExitCauses(world)
         self.plan = plan
         self.supervisor: Supervisor = self
         self.credentials: Mapping[int, Credentials] = plan.certificates.admin
@@ -107,6 +113,13 @@ class Cluster(Supervisor):
             or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults),
         )
         return cls(world, planned)
+
+    def exit_cause(self, node: str, end: ProcessExit) -> str | None:
+        is_component = node in self.nodes and end.name in self.nodes[node].components
+        return self._exit_causes.find(node, end) if is_component else None
+
+    def replaces(self, node: str, end: ProcessExit) -> bool:
+        return self.exit_cause(node, end) == FAILED_PROBE
 
     def view(self, host: Host) -> View:
         return View(host, self.plan)

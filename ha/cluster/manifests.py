@@ -16,6 +16,7 @@ import msgspec
 
 import ha
 from ha.cluster.ports import KUBE_PROXY
+from ha.cluster.probes import grace_period_s, probes
 from ha.node import proxy
 from ha.node.kubelet.config import Daemon
 from ha.node.kubelet.pods import CONFIG_VARIABLE
@@ -81,8 +82,9 @@ def _proxy(plan: Plan, node: str, read_idle_s: float | None) -> proxy.Config:
     )
 
 
-def static_pod(launch: Launch) -> dict[str, Any]:
+def static_pod(plan: Plan, node: str, launch: Launch) -> dict[str, Any]:
     name, image, config = launch
+    probed = probes(plan, node, name)
     return {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -94,12 +96,14 @@ def static_pod(launch: Launch) -> dict[str, Any]:
         "spec": {
             "hostNetwork": True,
             "priorityClassName": "system-node-critical",
+            **({"terminationGracePeriodSeconds": grace_period_s(plan.topology.timings)} if probed else {}),
             "containers": [
                 {
                     "name": name,
                     "image": f"ha/{image}:{ha.__version__}",
                     "env": [{"name": CONFIG_VARIABLE, "value": msgspec.json.encode(config).decode()}],
                     **({"resources": {"requests": _REQUESTS[name]}} if name in _REQUESTS else {}),
+                    **probed,
                 }
             ],
         },

@@ -17,6 +17,7 @@ from ha.cluster.engines.balancer import Balancer
 from ha.cluster.engines.control_plane import ControlPlane, time_scale
 from ha.cluster.engines.store import Store
 from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS
+from ha.cluster.probes import probe_credentials
 from ha.history.result import NodeRecord
 from ha.node import kubelet
 from ha.spec import Role, Topology
@@ -189,7 +190,8 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
         node_name=name,
         api_server=None if role == "etcd" else str(api_server),
         tls=tls,
-        static_pods=[manifests.static_pod(launch) for launch in launches],
+        static_pods=[manifests.static_pod(draft, name, launch) for launch in launches],
+        probe_tls=probe_credentials(draft, name),
         images=manifests.POD_IMAGES,
         static_pod_images=STATIC_POD_IMAGES | manifests.images(draft.control_plane.programs),
         daemons=daemons,

@@ -7,6 +7,8 @@ from collections.abc import Mapping
 API_SERVER = 6443
 ETCD_CLIENT = 2379
 ETCD_PEER = 2380
+ETCD_METRICS = 2381
+"""Where a real member answers probes, without TLS."""
 ETCD_BEHIND_RELAY = 12380
 """Where a real member accepts its peers when a relay is in front of it."""
 KUBE_PROXY = 10256

@@ -38,6 +38,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """Where it accepts its peers, if a relay does so at its peer address (`ha.etcd.peer_relay`)."""
     client_url: str
     """Address of the client API: gRPC and the JSON gateway."""
+    metrics_url: str | None = None
+    """Address of ``/health`` and ``/metrics`` without TLS, for probes."""
     cluster_token: str
     tls: Credentials | None = None
     """For clients and peers, which all need a certificate. None: no TLS."""
@@ -109,6 +111,8 @@ def arguments(config: Config, version: tuple[int, ...] = (3, 5, 0)) -> list[str]
         "logger": "zap",
         "log-outputs": "stderr",
     }
+    if config.metrics_url is not None:
+        flags["listen-metrics-urls"] = url(config.metrics_url, None)
     if version >= (3, 4, 13):
         flags[f"{prefix}watch-progress-notify-interval"] = f"{config.progress_s:g}s"
     if tls is not None:

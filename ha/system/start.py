@@ -10,7 +10,8 @@ import trio
 from ha.concurrency import background
 from ha.history import ComponentExit
 from ha.system.protocols import EventLog, Running
-from ha.world import Host, World
+from ha.system.supervisor import Supervisor
+from ha.world import Host
 
 _POLL_MIN_S = 0.02
 _POLL_MAX_S = 0.5
@@ -39,7 +40,7 @@ async def bring_up(
     async with supervisor.world.client(client, running.credentials) as host, background() as nursery:
         await nursery.start(supervisor.supervise)
         if log is not None:
-            nursery.start_soon(_record_exits, supervisor.world, log)
+            nursery.start_soon(_record_exits, supervisor, log)
             nursery.start_soon(running.observe, host, log, poll_s)
         await supervisor.boot_all()
         await running.wait_ready(host, timeout_s=running.ready_limit_s, on_wait=on_wait)
@@ -60,8 +61,11 @@ async def poll_ready(
     raise NotReadyError(f"not ready after {timeout_s:g} s: " + "; ".join(problems))
 
 
-async def _record_exits(world: World, log: EventLog) -> None:
-    async for node, end in world.exits():
+async def _record_exits(supervisor: Supervisor, log: EventLog) -> None:
+    async for node, end in supervisor.world.exits():
+        at_s, cause = log.now_s(), supervisor.exit_cause(node, end)
         log.event(
-            ComponentExit(at_s=log.now_s(), node=node, process=end.name, pid=end.pid, code=end.code, signal=end.signal)
+            ComponentExit(
+                at_s=at_s, node=node, process=end.name, pid=end.pid, code=end.code, signal=end.signal, cause=cause
+            )
         )

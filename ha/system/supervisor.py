@@ -19,7 +19,7 @@ import trio
 
 from ha.concurrency import gather
 from ha.history.result import NodeRecord
-from ha.world import Evidence, HoldKind, Holds, NotAttestedError, ProcessInfo, Signal, World
+from ha.world import Evidence, HoldKind, Holds, NotAttestedError, ProcessExit, ProcessInfo, Signal, World
 
 
 class NodePlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,6 +43,9 @@ class Supervisor:
 
     A first process is restarted after `backoff_s`, any other process after at most `backoff_max_s`.
     """
+
+    has_probes = False
+    """Whether the system replaces processes that do not respond. See `replaces`."""
 
     def __init__(self, world: World, nodes: Mapping[str, NodePlan], *, backoff_s: float, backoff_max_s: float) -> None:
         self.world = world
@@ -103,6 +106,14 @@ class Supervisor:
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         """Signal one process of a node, or all of them. See `World.signal`."""
         return await self.world.signal(node, signal, process=process)
+
+    def exit_cause(self, node: str, end: ProcessExit) -> str | None:  # noqa: ARG002  (for systems that override it)
+        """Return the reaction of the system that ended a process. See `ha.history.ComponentExit.cause`."""
+        return None
+
+    def replaces(self, node: str, end: ProcessExit) -> bool:  # noqa: ARG002  (for systems that override it)
+        """Report whether the system ended a process because it did not respond, and starts another."""
+        return False
 
     async def supervise(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Restart the first process of a node when it exits, after the configured back-off."""

@@ -170,3 +170,16 @@ def test_manual_faults_compose_and_a_crash_ends_with_the_restart() -> None:
             assert world.paused(NODE) == []
 
     simulate(main, seed=1)
+
+
+@pytest.mark.parametrize(("behaviour", "ends_s"), [("upstream", 19.5), ("hardened", 25)])
+def test_pause_ends_when_the_kubelet_replaces_the_process(behaviour: str, ends_s: float) -> None:
+    """Eight probes time out after 2 s each, and the grace period is 3 s."""
+    topology = msgspec.structs.replace(TOPOLOGY, behaviour=behaviour)
+    (record,), samples = run(fault("pause", "etcd", 3, 25), load_s=29, topology=topology)
+    assert record.attested
+    assert record.undone_s - record.injected_s == pytest.approx(ends_s, abs=0.6)
+    assert ("replaced" in record.undo_evidence) == (behaviour == "upstream")
+    after = [sample for sample in samples if sample.at_s > record.undone_s + 0.5]
+    assert after
+    assert all("etcd" in sample.present - sample.paused for sample in after)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from ha.cluster.ports import ETCD_PEER
+from ha.cluster.ports import ETCD_METRICS, ETCD_PEER
 from ha.cluster.view import MemberStatus, exact_status
 from ha.etcd import member, peer_relay, real_etcd
 from ha.http import Client
@@ -51,6 +51,7 @@ class RealEtcd(Store):
             **_common(plan, node),
             binary=etcd.binary,
             client_url=str(plan.members[node]),
+            metrics_url=None if plan.topology.is_hardened else str(plan.members[node]._replace(port=ETCD_METRICS)),
             listen_peer=None if behind_relay is None else str(behind_relay),
             snapshot_count=etcd.snapshot_count,
             disk_faults=plan.disk_faults,

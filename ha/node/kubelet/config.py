@@ -25,6 +25,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """``ip:port``. None: a standalone kubelet, which runs static pods only."""
     static_pods: list[dict[str, Any]] = []
     """Pod manifests."""
+    probe_tls: dict[int, Credentials] = {}
+    """For the probes of static pods, by port. Other ports are probed without TLS."""
     images: dict[str, str] = {}
     """Image to program, for all pods. `ha.node.images` declares the other images."""
     static_pod_images: dict[str, str] = {}

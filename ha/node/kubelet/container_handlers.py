@@ -17,7 +17,7 @@ from ha.http import Client, HttpError
 from ha.kube.kinds import Object
 from ha.node.container.sessions import CommandResult
 from ha.protobuf import encode_field
-from ha.world import Address, Host, NoCommandsError, Stream
+from ha.world import Address, Credentials, Host, NoCommandsError, Stream, with_tls
 
 _TYPES = ("exec", "grpc", "httpGet", "sleep", "tcpSocket")
 _OUTPUT_LENGTH_MAX = 1024
@@ -44,6 +44,7 @@ class Handler(msgspec.Struct, frozen=True):
     command: tuple[str, ...] = ()
     service: str = ""
     duration_s: float = 0.0
+    tls: Credentials | None = None
 
     async def run(self, host: Host, process: str, timeout_s: float) -> None:
         """Run the handler for the container in a process. Raises HandlerError."""
@@ -80,7 +81,8 @@ class Handler(msgspec.Struct, frozen=True):
 
     async def _request(self, host: Host, timeout_s: float) -> None:
         headers = {"user-agent": "kube-probe", **self.headers}
-        async with aclosing(Client(host.net, Address(self.host, self.port), headers=headers, max_idle=0)) as client:
+        net = with_tls(host.net, self.tls)
+        async with aclosing(Client(net, Address(self.host, self.port), headers=headers, max_idle=0)) as client:
             response = await client.request("GET", self.path, timeout_s=timeout_s)
         if not 200 <= response.status < 400:
             raise HandlerError(f"HTTP status {response.status}")

@@ -7,14 +7,15 @@ A container without probes is ready as soon as it runs.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+import msgspec
 import trio
 
 from ha.kube.kinds import Object
 from ha.node.kubelet.container_handlers import Handler, HandlerError, parse_handler
-from ha.world import Host
+from ha.world import Credentials, Host
 
 
 @dataclass(slots=True)
@@ -36,6 +37,7 @@ class _Probe:
     timeout_s: float
     success_threshold: int
     failure_threshold: int
+    is_static: bool
 
 
 def initial_results(container: Object) -> ProbeResults:
@@ -55,14 +57,17 @@ async def run_probes(
     results: ProbeResults,
     on_change: Callable[[], None],
     on_failure: Callable[[str], None],
+    *,
+    static_tls: Mapping[int, Credentials] | None = None,
 ) -> None:
     """Probe a container until cancelled. Updates `results` and calls `on_change`.
 
     `address` is that of its pod. `process` is its process on this node. `on_failure` gets the message of each failure.
+    `static_tls`: the credentials by port, if it belongs to a static pod.
     """
-    startup = _parse(container, "startupProbe", address, process)
-    readiness = _parse(container, "readinessProbe", address, process)
-    liveness = _parse(container, "livenessProbe", address, process)
+    startup = _parse(container, "startupProbe", address, process, static_tls)
+    readiness = _parse(container, "readinessProbe", address, process, static_tls)
+    liveness = _parse(container, "livenessProbe", address, process, static_tls)
 
     def set_started(success: bool) -> None:  # noqa: FBT001  (a result)
         results.started, results.live = success, success
@@ -100,6 +105,7 @@ async def _run_probe(
     await trio.sleep(probe.initial_delay_s)
     last, streak = None, 0
     while True:
+        started_s = trio.current_time()
         success = await _attempt(host, probe, on_failure)
         streak = streak + 1 if success == last else 1
         last = success
@@ -109,7 +115,8 @@ async def _run_probe(
             report(success)
             if once:
                 return
-        await trio.sleep(probe.period_s)
+        # A slow response must not delay the restart of a component, so there the period includes it, as upstream.
+        await trio.sleep_until((started_s if probe.is_static else trio.current_time()) + probe.period_s)
 
 
 async def _attempt(host: Host, probe: _Probe, on_failure: Callable[[str], None]) -> bool:
@@ -117,12 +124,20 @@ async def _attempt(host: Host, probe: _Probe, on_failure: Callable[[str], None])
     try:
         await probe.handler.run(host, probe.process, probe.timeout_s)
     except HandlerError as error:
+        if probe.is_static:  # it has no Events
+            host.log("probe failed", process=probe.process, probe=probe.kind, error=str(error))
         on_failure(f"{probe.kind} probe failed: {error}")
         return False
     return True
 
 
-def _parse(container: Object, name: str, address: str = "", process: str = "") -> _Probe | None:
+def _parse(
+    container: Object,
+    name: str,
+    address: str = "",
+    process: str = "",
+    static_tls: Mapping[int, Credentials] | None = None,
+) -> _Probe | None:
     """Read one probe of a container. None: it has no such probe."""
     probe: Object = container.get(name) or {}
     handler = parse_handler(probe, container, address)
@@ -130,7 +145,8 @@ def _parse(container: Object, name: str, address: str = "", process: str = "") -
         return None
     return _Probe(
         kind=name.removesuffix("Probe").title(),
-        handler=handler,
+        handler=msgspec.structs.replace(handler, tls=(static_tls or {}).get(handler.port)),
+        is_static=static_tls is not None,
         process=process,
         initial_delay_s=_duration_s(probe.get("initialDelaySeconds") or 0),
         period_s=_duration_s(probe.get("periodSeconds") or 10),

@@ -408,9 +408,9 @@ class PodWorker:
                 initial = initial_results(container)
                 results.started, results.ready = initial.started, initial.ready
                 self.wake()
-            address = self._runtime.pod_sandbox_ip(self.uid)
+            address, tls = self._runtime.pod_sandbox_ip(self.uid), self._config.probe_tls if self.is_static else None
             warn = partial(self._record, "Unhealthy", type="Warning", container=container)
-            await run_probes(self._host, address, current.process, container, results, self.wake, warn)
+            await run_probes(self._host, address, current.process, container, results, self.wake, warn, static_tls=tls)
 
     async def _run_hook(self, name: str, container: Object, current: Container, timeout_s: float) -> bool:
         """Run a lifecycle hook, if the container has it. Returns whether it succeeded."""

@@ -5,8 +5,8 @@ from typing import get_args
 import msgspec
 import pytest
 
-from ha.check.exits import _ENDS_PROCESSES, unexplained
-from ha.history import ComponentExit
+from ha.check.exits import _ENDS_PROCESSES, FAILED_PROBE, LOST_LEASE, unexplained
+from ha.history import ComponentExit, ReadyChange
 from ha.history.result import FaultRecord, NodeRecord
 from ha.spec import FaultName
 
@@ -93,3 +93,21 @@ def test_restart_explains_exits_until_it_is_complete():
     fault = msgspec.structs.replace(killed(fault="restart", undone_s=None), took_s=2.0)
     assert unexplained([ended("etcd", 6.5)], [fault], NODES) == []
     assert unexplained([ended("etcd", 7.5)], [fault], NODES) != []
+
+
+def examined(process, cause):
+    return msgspec.structs.replace(ended(process), cause=cause)
+
+
+def test_failed_probe_explains_an_exit_only_after_a_fault():
+    restarted, crashed = examined("kube-apiserver", FAILED_PROBE), examined("kube-apiserver", "")
+    assert unexplained([restarted, crashed], [killed(fault="partition")], NODES) == [crashed]
+    assert unexplained([restarted], [], NODES) == [restarted]
+
+
+def test_lease_holder_without_a_cause_crashed_unless_its_api_server_was_unready():
+    crashed = examined("kube-scheduler", "")
+    unready, ready = (ReadyChange(at_s=at_s, node="control-plane-1", ready=at_s > 1) for at_s in (1, 2))
+    assert unexplained([examined("kube-scheduler", LOST_LEASE)], [], NODES) == []
+    assert unexplained([unready, crashed], [], NODES) == []
+    assert unexplained([unready, ready, crashed], [], NODES) == [crashed]
