@@ -103,8 +103,8 @@ def _degraded_only_on(result: ComparisonResult, topology: ComparedTopology, othe
     for row in result.rows:
         own, others = cell(result, row, topology.name), cell(result, row, other.name)
         is_single = all(len(run.machines) <= 1 for run in runs(result, topology.name, row.experiments[topology.name]))
-        is_longer = _degraded_s(own) > _CLEARLY_LONGER * _degraded_s(others)
-        if is_single and own.degradation and others.survives and is_longer:
+        is_comparable = is_single and own.degradation and others.survives
+        if is_comparable and _degraded_s(own) > _CLEARLY_LONGER * _degraded_s(others):
             yield own
 
 

@@ -218,7 +218,7 @@ STATEMENTS: Sequence[Statement] = [
         experiment="pause-etcd-leader",
     ),
     Statement(
-        words="A follower of an external etcd hangs. Do clients notice?",
+        words="A follower of an external etcd freezes. Do clients notice?",
         measure=_opposite(_is_unnoticed("freeze-follower", "external")),
         experiment="freeze-follower",
     ),

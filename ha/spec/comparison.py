@@ -32,8 +32,9 @@ _MARGIN = 1.05
 """An outage begins a little after its fault, so the fault must be longer than a takeover."""
 _ROLLOUT_S = 1.0
 """A rollout on a healthy cluster takes less."""
-_FAILED_CHECKS = 3
-"""After which kubeadm's load balancer removes a backend. Each may take an interval to time out."""
+_BALANCER_INTERVALS = 10
+"""Until kubeadm's load balancer removes a silent backend. Three checks must fail, each after an interval. One that is
+under way waits five intervals for its response, and the others wait one for a connection."""
 _FAILED_PROBES = 8
 """After which the kubelet restarts a static Pod of kubeadm."""
 _WATCH_KEEPALIVES = 1.5
@@ -248,7 +249,7 @@ def _api_s(topology: Topology, faults: Sequence[Fault]) -> float:
     if topology.is_hardened and topology.control_plane.engine == "embedded":
         detection_s = timings.load_balancer_check + timings.store_request_timeout
     else:
-        balancer_s = 2 * _FAILED_CHECKS * timings.load_balancer_check
+        balancer_s = _BALANCER_INTERVALS * timings.load_balancer_check
         detection_s = max([balancer_s, timings.etcd_keepalive_timeout, *(_unnoticed_s(timings, one) for one in faults)])
     return detection_s + 2 * timings.etcd_election + timings.client_timeout
 

@@ -1,15 +1,22 @@
 from __future__ import annotations
 
+from functools import cache
+
 import msgspec
 import pytest
 
-from ha.spec import Experiment
+from ha.spec import Benchmark, Experiment
 from ha.spec.comparison import ComparedFailure, Comparison, SettlingExperiment, takeover_s
 from ha.spec.load import load_benchmark
 
 
+@cache
+def loaded() -> Benchmark:
+    return load_benchmark("stacked-or-external")
+
+
 def benchmark(**fields: object) -> Comparison:
-    spec = msgspec.structs.replace(load_benchmark("stacked-or-external"), **fields)
+    spec = msgspec.structs.replace(loaded(), **fields)
     assert isinstance(spec, Comparison)
     return spec
 
@@ -36,7 +43,7 @@ def test_pace_leaves_time_for_a_takeover(timings: str) -> None:
 
 @pytest.mark.parametrize(
     ("experiment", "limit_s"),
-    [("kill-etcd-leader", 18), ("silence-follower", 18), ("freeze-follower", 46), ("cut-follower-from-peers", 46)],
+    [("kill-etcd-leader", 26), ("silence-follower", 26), ("freeze-follower", 46), ("cut-follower-from-peers", 46)],
 )
 def test_failing_writes_are_awaited_for_the_timers_of_their_fault(experiment: str, limit_s: float) -> None:
     found = compared(benchmark(timings="upstream"), experiment)
