@@ -16,6 +16,7 @@ from ha.world.sim.wire import WINDOW_BYTES, Pipe, Wire
 
 BACKLOG = 1024
 """As in the real world."""
+_FIRST_RETRY_S = 1.0
 _FIRST_PORT, _PORTS = 32768, 28232
 """The range of ephemeral ports, as on Linux."""
 _Verify: TypeAlias = Callable[[bytes], Identity | None]
@@ -164,6 +165,14 @@ class SimNetwork:
 
     async def dial(self, address: Address, *, tls: Credentials | None = None) -> SimStream:
         """Connect. This takes one round trip, once neither direction is cut."""
+        retry_s = _FIRST_RETRY_S
+        while (stream := await self._handshake(address, tls)) is None:
+            await trio.sleep(retry_s)
+            retry_s *= 2
+        return stream
+
+    async def _handshake(self, address: Address, tls: Credentials | None) -> SimStream | None:
+        """Return None if the listener's backlog is full. Linux then drops the request, and the client repeats it."""
         self._check_attached()
         wire, here, there = self.wire, self._node_ip, self.wire.node_addresses.get(address.ip, address.ip)
         await wire.wait_open(here, there)
@@ -185,7 +194,7 @@ class SimNetwork:
         except trio.WouldBlock:
             mine.forget()
             theirs.forget()
-            raise ConnectionRefusedError(errno.ECONNREFUSED, f"the backlog of {address} is full") from None
+            return None
         return mine
 
     async def listen(

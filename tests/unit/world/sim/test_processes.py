@@ -5,6 +5,7 @@ import trio
 from trio.testing import MockClock
 
 from ha.world import Address, NotAttestedError
+from ha.world.sim.network import BACKLOG
 from ha.world.sim.wire import WINDOW_BYTES
 from tests.fakes.world import FakeHost, FakeWorld
 
@@ -53,6 +54,22 @@ async def test_a_writer_blocks_when_its_peer_does_not_read(autojump_clock) -> No
             while True:
                 received += len(await server.receive_some())
         assert received == WINDOW_BYTES
+
+
+async def test_a_full_backlog_delays_a_connection_and_does_not_refuse_it(autojump_clock) -> None:
+    async with FakeWorld() as world:
+        listener, client = await world.host("a").net.listen(7), world.host("b")
+        for _ in range(BACKLOG):
+            await dial(world, client, "a")
+        with trio.move_on_after(60) as scope:
+            await dial(world, client, "a")
+        assert scope.cancelled_caught
+        start_s = trio.current_time()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(dial, world, client, "a")
+            await trio.sleep(0.5)
+            await listener.accept()
+        assert trio.current_time() - start_s == pytest.approx(1, abs=0.01)
 
 
 async def test_dialling_a_closed_port_is_refused(autojump_clock) -> None:
