@@ -77,7 +77,11 @@ class Timings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
         Meta(description="Time after which an unanswered ping, or unacknowledged data, ends that connection."),
     ] = 10.0
     store_request_timeout: Annotated[
-        Period, Meta(description="`behaviour: hardened`: timeout of an API server's request to etcd.")
+        Period,
+        Meta(
+            description="Time for which an etcd member waits for consensus, besides two election timeouts. With "
+            "`behaviour: hardened`, the timeout of an API server's request to etcd."
+        ),
     ] = 5.0
     client_timeout: Annotated[Period, Meta(description="Timeout of a workload client's request.")] = 2.0
 
