@@ -119,7 +119,7 @@ def _run(spec: Failover, session: Session[_Figures]) -> None:
             stores = {_OURS: ours, _ETCD: etcd}
             for i, title in session.pending(list(cases)):
                 found = {
-                    name: await _fail_over(stores[name], cases[title], spec.every_s, random)
+                    name: await _fail_over(stores[name], cases[title], cases[title].every_s or spec.every_s, random)
                     for name in rotated((_OURS, _ETCD), i)
                 }
                 session.record(i, title, found)

@@ -241,6 +241,9 @@ class FailoverCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
         Period, Meta(description="Time without a heartbeat after which a member starts an election.")
     ] = field(name="etcd_election")
     behaviour: Annotated[Behaviour | None, Meta(description="That of our store. Default: the topology's.")] = None
+    every_s: Annotated[Period | None, Meta(description="Interval between writes. Default: the benchmark's.")] = field(
+        name="every", default=None
+    )
     at_most_s: Annotated[Period | None, Meta(description="Target: the median of our store.")] = field(
         name="at_most", default=None
     )
