@@ -35,7 +35,14 @@ ROW = ComparedRow(title="Power cut", experiments={"stacked-3": "cold-restart"})
 
 
 def run(longest_s: float = 1.0, *, recovery_s: dict[str, float] | None = None, **outage: Any) -> FailureRun:
-    fields = {"longest_s": longest_s, "until_repair": False, "sent": 200, "failed": 0, "bad_share": 0.1, "degraded": []}
+    fields: dict[str, Any] = {
+        "longest_s": longest_s,
+        "until_repair": False,
+        "sent": 200,
+        "failed": 0,
+        "bad_share": 0.1,
+        "degraded": [],
+    }
     return FailureRun(
         round=0,
         topology="stacked-3",
