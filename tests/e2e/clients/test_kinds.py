@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
 def test_kinds_that_kubectl_creates(kubectl: Client, name: str) -> None:
     kubectl("create", "role", name, "--verb=get,list", "--resource=pods")
-    kubectl("create", "rolebinding", name, f"--role={name}", "--user=ann")
+    kubectl("create", "rolebinding", name, f"--role={name}", f"--user={name}")
     kubectl("create", "clusterrole", name, "--verb=get", "--non-resource-url=/healthz")
     kubectl("create", "clusterrolebinding", name, f"--clusterrole={name}", "--serviceaccount=default:default")
     kubectl("create", "quota", name, "--hard=pods=1k")
