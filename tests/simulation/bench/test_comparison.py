@@ -26,7 +26,7 @@ of: [single-node, single-node-external]
 world: sim
 rounds: 2
 full_rounds: 1
-pace: 0.3
+hold: until-settled
 failures:
   - {title: Power cut, experiment: cold-restart}
   - {title: Power cut again, experiment: cold-restart}
