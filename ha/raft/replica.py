@@ -160,7 +160,7 @@ class Replica(Engine):
             await super()._wait_leader()
         elif not self.knows_leader:
             with trio.move_on_at(self._timeouts.deadline()):
-                while not self.knows_leader:
+                while self._leadership[0] is None:
                     await self._leadership_changed.wait()
                 return
             raise RequestTimeoutError("request timed out")
