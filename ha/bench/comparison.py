@@ -65,7 +65,7 @@ _STALL_S = 0.1
 """A timer that fires this late shows a stall of the machine."""
 _OVERHEAD_S = {"embedded": 10.0, "kubernetes": 35.0}
 """By control plane: about how long a real run takes to boot, recover and stop on two cores."""
-_OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.3, "lose-two-of-five": 0.2}
+_OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.6, "lose-two-of-five": 0.4}
 """The pace of each extra experiment. They answer the questions that the compared failures do not cover."""
 _OTHER_LOAD = [Workload(type="create", rate_per_s=1.0), Workload(type="deployment", replicas=4)]
 _RESAMPLES = 2000
@@ -130,11 +130,10 @@ def compare(
     interrupted = False
     try:
         pending = [step for step in steps if not session.figures(step.name)]
+        measure = _run_simulated if spec.world == "sim" else partial(_run_real, keep=keep, repeat=repeat)
         if spec.world == "real":
             listener.note(f"this takes about {_minutes(pending)} min; after Ctrl-C, the same command continues")
-        if not session.figures(_FIRST_STEP):
-            _run_first_step(session, spec.shapes)
-        measure = _run_simulated if spec.world == "sim" else partial(_run_real, keep=keep, repeat=repeat)
+        _run_first_step(session, spec.shapes)
         measure(session, pending)
     except KeyboardInterrupt:
         if not any(figures.runs or figures.undisturbed for figures in _finished(session)):
@@ -146,8 +145,7 @@ def compare(
     runs = [_relative_to(directory, run) for figures in found for run in figures.runs]
     if not interrupted:
         _check_results(spec.shapes, runs)
-    rows = [_row(spec, failure) for failure in spec.failures]
-    topology = spec.shapes[0]
+    rows, topology = [_row(spec, failure) for failure in spec.failures], spec.shapes[0]
     return ComparisonResult(
         name=spec.name,
         question=spec.question,
@@ -346,6 +344,8 @@ def _simulate(step: _Step) -> _Figures:
 
 
 def _run_first_step(session: Session[_Figures], topologies: Sequence[Topology]) -> None:
+    if session.figures(_FIRST_STEP):
+        return
     session.listener.step(session.done, session.total, _FIRST_STEP)
     with process_pool(session.jobs) as pool:
         others = pool.map_async(_simulate_other, _OTHER_EXPERIMENTS)

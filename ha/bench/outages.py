@@ -23,7 +23,7 @@ from ha.check.causes import in_force
 from ha.check.degradation import degradation
 from ha.check.redundancy import redundant_at_s
 from ha.check.summary import due_s, ended_s, group_of, is_failed
-from ha.experiment.settling import last_bad_s
+from ha.experiment.settling import have_writes_recovered, last_bad_s
 from ha.history import MemberSample, Operation, PhaseEvent
 from ha.history.comparison import FailureRun, GroupOutage
 from ha.history.result import Degradation, DegradedWindow, FaultRecord, Run, Window
@@ -74,7 +74,7 @@ def _measured_until_s(
         return start_s + scenario.experiment.duration_s
     writes, limit_s = [one for one in operations if group_of(one) == "write"], scenario.experiment.settling.slow_s
     repair_s = min((fault.undone_s for fault in faults if fault.undone_s is not None), default=None)
-    if repair_s is not None and last_bad_s(writes, repair_s, limit_s) < repair_s - limit_s:
+    if repair_s is not None and have_writes_recovered(writes, repair_s, limit_s):
         return repair_s
     return max((one.invoked_s for one in writes), default=start_s)
 
@@ -101,10 +101,7 @@ def with_outages(
     load: Window,
     planned: Sequence[Fault] = (),
 ) -> FailureRun:
-    """Return the run with its faults, and the outages and degradations of each operation group.
-
-    `planned`: the schedule that the faults come from. It determines how long a takeover may take.
-    """
+    """Return the run with the outages and degradations of each group. `planned`: the schedule of the faults."""
     # Use a fixed threshold. A short round consists mostly of the failure, which would raise an adaptive threshold.
     operations = [one for one in operations if one.invoked_s <= load.end_s]
     found = unavailability(operations, load.start_s, load.end_s, medians=0)
@@ -124,12 +121,8 @@ def with_outages(
     # Every takeover and eviction needs writes. Without them, no other group can be waiting for one.
     needs_repair = unfinished_s.get("write", 0.0) >= takeover_s(topology, "write", planned)
 
-    def shifted(window: _W) -> _W:
-        start_s, end_s = (round(at_s - zero_s, _DIGITS) for at_s in (window.start_s, window.end_s))
-        return msgspec.structs.replace(window, start_s=start_s, end_s=end_s)
-
     def since_fault(windows: Sequence[_W]) -> list[_W]:
-        return [shifted(window) for window in windows if window.end_s > zero_s]
+        return [_shifted(window, zero_s) for window in windows if window.end_s > zero_s]
 
     def outage(group: str) -> GroupOutage:
         windows = since_fault(found[group].windows)
@@ -155,23 +148,40 @@ def with_outages(
         )
         if group not in degraded:
             return measured
-        ongoing_s = _ongoing_s(degraded[group], held)
-        during = (one for one in sent if due_s(one) <= repaired_s)
-        bad = [last_bad_s([one], load.end_s, degraded[group].slow_s) > -inf for one in during]
-        needs_undo = ongoing_s >= needed_s and run.verdict != "inconclusive"
-        return msgspec.structs.replace(
-            measured,
-            degraded=since_fault(degraded[group].windows),
-            degraded_until_repair=needs_undo,
-            degraded_at_least_s=None if needs_undo else round(ongoing_s, _DIGITS) or None,
-            bad_share=round(sum(bad) / len(bad), _DIGITS) if bad else None,
-        )
+        during = [one for one in sent if due_s(one) <= repaired_s]
+        measured = msgspec.structs.replace(measured, degraded=since_fault(degraded[group].windows))
+        decisive_s = inf if run.verdict == "inconclusive" else needed_s
+        return _with_degradation(measured, degraded[group], during, held, decisive_s, load.end_s)
 
     return msgspec.structs.replace(
         run,
         machines=machines,
-        faults=[shifted(Window(fault.injected_s, _undone_s(fault))) for fault in faults],
+        faults=[_shifted(Window(fault.injected_s, _undone_s(fault)), zero_s) for fault in faults],
         outages={group: outage(group) for group in found},
+    )
+
+
+def _shifted(window: _W, zero_s: float) -> _W:
+    start_s, end_s = (round(at_s - zero_s, _DIGITS) for at_s in (window.start_s, window.end_s))
+    return msgspec.structs.replace(window, start_s=start_s, end_s=end_s)
+
+
+def _with_degradation(
+    outage: GroupOutage,
+    found: Degradation,
+    sent: Sequence[Operation],
+    held: Sequence[Window],
+    needed_s: float,
+    end_s: float,
+) -> GroupOutage:
+    """`sent`: the requests during the faults. `needed_s`: how long a degradation must last to need the repair."""
+    ongoing_s = _ongoing_s(found, held)
+    bad = sum(last_bad_s([one], end_s, found.slow_s) > -inf for one in sent)
+    return msgspec.structs.replace(
+        outage,
+        degraded_until_repair=ongoing_s >= needed_s,
+        degraded_at_least_s=None if ongoing_s >= needed_s else round(ongoing_s, _DIGITS) or None,
+        bad_share=round(bad / len(sent), _DIGITS) if sent else None,
     )
 
 

@@ -40,6 +40,13 @@ def last_bad_s(operations: Iterable[Operation], now_s: float, slow_s: float) -> 
     )
 
 
+def have_writes_recovered(operations: Iterable[Operation], now_s: float, slow_s: float) -> bool:
+    """Report whether no write was bad in the `slow_s` before `now_s`, and one has succeeded since the last bad one."""
+    writes = [one for one in operations if group_of(one) == "write"]
+    bad_s = last_bad_s(writes, now_s, slow_s)
+    return bad_s <= now_s - slow_s and any(one.outcome == "ok" and bad_s < ended_s(one) <= now_s for one in writes)
+
+
 def is_settled(operations: Sequence[Operation], rule: Settling, *, since_s: float, now_s: float) -> bool:
     """Report whether the effect of a fault that was injected at `since_s` is known."""
     held_s = now_s - since_s
@@ -139,8 +146,7 @@ class Settler:
         return is_settled(self._operations(), self._rule, since_s=since_s, now_s=self._recording.now_s())
 
     def _are_writes_calm(self) -> bool:
-        now_s, writes = self._recording.now_s(), (one for one in self._operations() if group_of(one) == "write")
-        return last_bad_s(writes, now_s, self._rule.slow_s) <= now_s - self._rule.slow_s
+        return have_writes_recovered(self._operations(), self._recording.now_s(), self._rule.slow_s)
 
 
 def stages(faults: Sequence[Fault]) -> list[list[Fault]]:

@@ -81,7 +81,7 @@ def test_fault_must_outlast_a_takeover_to_stop_rollouts_until_repair() -> None:
 
 
 def test_no_takeover_is_under_way_without_writes() -> None:
-    found = measure([*requests("create", Window(1.0, 4.2)), request("rollout", 1.5, 6.0)], 3.0)
+    found = measure([*requests("create", Window(1.0, 5.2)), request("rollout", 1.5, 6.0)], 4.0)
     assert found["rollout"].until_repair
 
 
