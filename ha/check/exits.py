@@ -9,7 +9,7 @@ Kubernetes also ends components on purpose, whatever the fault hit. Such an exit
 * The kubelet restarts a component that fails its probe.
 * An API server exits if etcd does not serve at its start.
 * A component that leads by a Lease exits when it loses it, or if its API server does not serve at its start. The real
-  programs word the latter in many ways, so it is enough that this API server was seen unready shortly before.
+  programs word the latter in many ways, so for them a fatal error is enough while that API server is unready.
 """
 
 from __future__ import annotations
@@ -28,11 +28,18 @@ LOST_LEASE = "it lost its Lease"
 NO_API_SERVER = "its API server did not serve at its start"
 
 _ENDS_PROCESSES = {*OF_PROCESSES, "disk-full", "disk-error", "bit-flip", "torn-write"}
-_LEADS_BY_LEASE = {"kube-scheduler", "kube-controller-manager", "cloud-controller-manager"}
+_WAITS_FOR_API_SERVER = {"kube-scheduler", "kube-controller-manager"}
+_LEADS_BY_LEASE = {*_WAITS_FOR_API_SERVER, "cloud-controller-manager"}
+_FATAL_ERROR_CODES = (1, 255)
+"""Of the real programs. A panic has the code 2."""
 
 
 def unexplained(
-    events: Sequence[Event], faults: Sequence[FaultRecord], nodes: Sequence[NodeRecord]
+    events: Sequence[Event],
+    faults: Sequence[FaultRecord],
+    nodes: Sequence[NodeRecord],
+    *,
+    has_real_control_plane: bool = False,
 ) -> list[ComponentExit]:
     """The exits of components that no fault explains, in order. The processes of Pods are ignored."""
     components = {node.name: node.components for node in nodes}
@@ -42,15 +49,22 @@ def unexplained(
         if isinstance(event, ComponentExit)
         and event.process in components.get(event.node, ())
         and not any(_explains(fault, event) for fault in faults)
-        and not _is_reaction(event, events, faults)
+        and not _is_reaction(event, faults)
+        and not (has_real_control_plane and _lacked_api_server(event, events))
     ]
 
 
-def _is_reaction(end: ComponentExit, events: Sequence[Event], faults: Sequence[FaultRecord]) -> bool:
-    if end.process not in _LEADS_BY_LEASE:  # a component that hangs without any fault has a bug
-        return bool(end.cause) and any(fault.injected_s <= end.at_s for fault in faults)
-    if end.cause != "":  # None: histories of earlier releases have no causes
-        return True
+def _is_reaction(end: ComponentExit, faults: Sequence[FaultRecord]) -> bool:
+    if end.process in _LEADS_BY_LEASE and end.cause in (LOST_LEASE, NO_API_SERVER, None):
+        return True  # None: histories of earlier releases have no causes
+    is_documented = end.cause == FAILED_PROBE or (end.cause == NO_ETCD and end.process == "kube-apiserver")
+    return is_documented and any(fault.injected_s <= end.at_s for fault in faults)  # else a bug made it hang
+
+
+def _lacked_api_server(end: ComponentExit, events: Sequence[Event]) -> bool:
+    """Report whether a real scheduler or controller-manager gave up while its API server was unready."""
+    if end.process not in _WAITS_FOR_API_SERVER or end.code not in _FATAL_ERROR_CODES:
+        return False
     changes = [one for one in events if isinstance(one, ReadyChange) and one.node == end.node]
     ends_s = [*(one.at_s for one in changes[1:]), inf]
     return any(

@@ -313,7 +313,8 @@ def _recovered(observed: Observed, faults: Sequence[FaultRecord]) -> Claim:
 
 
 def _no_crash(run: RecordedRun) -> Claim:
-    crashes = exits.unexplained(run.events, run.faults, run.nodes)
+    is_real = run.scenario.topology.control_plane.engine == "kubernetes"
+    crashes = exits.unexplained(run.events, run.faults, run.nodes, has_real_control_plane=is_real)
     expectation = "no component exits without a fault"
     if not crashes:
         return Claim(checker="crash", expectation=expectation, measured="none", held=True)

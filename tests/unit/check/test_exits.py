@@ -109,5 +109,18 @@ def test_lease_holder_without_a_cause_crashed_unless_its_api_server_was_unready(
     crashed = examined("kube-scheduler", "")
     unready, ready = (ReadyChange(at_s=at_s, node="control-plane-1", ready=at_s > 1) for at_s in (1, 2))
     assert unexplained([examined("kube-scheduler", LOST_LEASE)], [], NODES) == []
-    assert unexplained([unready, crashed], [], NODES) == []
-    assert unexplained([unready, ready, crashed], [], NODES) == [crashed]
+    assert unexplained([unready, crashed], [], NODES, has_real_control_plane=True) == []
+    assert unexplained([unready, ready, crashed], [], NODES, has_real_control_plane=True) == [crashed]
+
+
+@pytest.mark.parametrize(("is_real", "code"), [(False, 1), (True, 2), (True, None)])
+def test_unready_api_server_explains_no_exception_panic_or_signal(is_real, code):
+    crashed = msgspec.structs.replace(examined("kube-scheduler", ""), code=code)
+    unready = ReadyChange(at_s=1, node="control-plane-1", ready=False)
+    assert unexplained([unready, crashed], [], NODES, has_real_control_plane=is_real) == [crashed]
+
+
+def test_cause_explains_only_the_components_that_have_this_reaction():
+    hung, store = examined("kube-scheduler", FAILED_PROBE), examined("etcd", LOST_LEASE)
+    assert unexplained([hung], [], NODES) == [hung]
+    assert unexplained([hung, store], [killed(fault="partition")], NODES) == [store]
