@@ -17,7 +17,6 @@ from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
-from ha.cluster.probes import grace_period_s
 from ha.cluster.view import View, fetch, is_api_server_ready, member_status
 from ha.cluster.workloads import drivers
 from ha.etcd.client import EtcdClient
@@ -32,6 +31,7 @@ from ha.kube.taints import UNINITIALIZED, has_taint
 from ha.spec import Experiment, Topology
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.rules import hits_member_links
+from ha.spec.timings import grace_period_s
 from ha.system import EventLog, Supervisor, poll_ready
 from ha.workload import Context, Driver
 from ha.world import Credentials, Host, ProcessExit, World

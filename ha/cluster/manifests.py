@@ -16,10 +16,11 @@ import msgspec
 
 import ha
 from ha.cluster.ports import KUBE_PROXY
-from ha.cluster.probes import grace_period_s, probes
+from ha.cluster.probes import probes
 from ha.node import proxy
 from ha.node.kubelet.config import Daemon
 from ha.node.kubelet.pods import CONFIG_VARIABLE
+from ha.spec.timings import grace_period_s
 from ha.system.engine import Launch
 
 if TYPE_CHECKING:

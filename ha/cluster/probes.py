@@ -16,15 +16,15 @@ from math import ceil
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ha.cluster.ports import ETCD_METRICS, METRICS
-from ha.spec import Timings
 from ha.spec.engines import engine_of
+from ha.spec.timings import LIVENESS_FAILURES
 from ha.world import Credentials
 
 if TYPE_CHECKING:
     from ha.cluster.plan import Plan
 
 _START_S = 240
-_LIVENESS_FAILURES, _READINESS_FAILURES = 8, 3
+_READINESS_FAILURES = 3
 _ETCD_LIVE, _ETCD_READY = (f"/health?exclude=NOSPACE&serializable={value}" for value in ("true", "false"))
 
 
@@ -62,17 +62,12 @@ def probes(plan: Plan, node: str, component: str) -> dict[str, Any]:
         }
 
     found = {
-        "livenessProbe": probe(paths.liveness, delay_s=period_s, every_s=period_s, failures=_LIVENESS_FAILURES),
+        "livenessProbe": probe(paths.liveness, delay_s=period_s, every_s=period_s, failures=LIVENESS_FAILURES),
         "startupProbe": probe(paths.startup, delay_s=period_s, every_s=period_s, failures=ceil(_START_S / period_s)),
     }
     if is_real and paths.readiness:
         found["readinessProbe"] = probe(paths.readiness, delay_s=0, every_s=1, failures=_READINESS_FAILURES)
     return found
-
-
-def grace_period_s(timings: Timings) -> int:
-    """Return the time from SIGTERM to SIGKILL. The default of a Pod, 30 s, shrinks with the timings."""
-    return ceil(3 * timings.probe_period)
 
 
 def probe_credentials(plan: Plan, node: str) -> dict[int, Credentials]:

@@ -15,7 +15,7 @@ from ha.spec.faults import FAULT_KINDS, INSTANT, is_crash
 from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
 from ha.spec.override import fit_timings, override_topology, scale_times, without_tls
 from ha.spec.problems import Problems, Report, report_duplicates
-from ha.spec.timings import Timings, nearest_preset, time_factor
+from ha.spec.timings import Timings, frozen_restart_s, nearest_preset, time_factor
 from ha.spec.vocabulary import Behaviour, Engine, TimingsPreset, WorldName
 from ha.spec.workloads import WORKLOADS, check_workload_fields
 
@@ -35,8 +35,6 @@ _ROLLOUT_S = 1.0
 _BALANCER_INTERVALS = 10
 """Until kubeadm's load balancer removes a silent backend. Three checks must fail, each after an interval. One that is
 under way waits five intervals for its response, and the others wait one for a connection."""
-_FAILED_PROBES = 8
-"""After which the kubelet restarts a static Pod of kubeadm."""
 _WATCH_KEEPALIVES = 1.5
 """client-go drops a silent connection after 30 s + 15 s, which is this many times the keepalive of the etcd client."""
 POD_GROUPS = ("rollout", "replacement")
@@ -257,7 +255,7 @@ def _api_s(topology: Topology, faults: Sequence[Fault]) -> float:
 def _unnoticed_s(timings: Timings, fault: Fault) -> float:
     """Return the longest timer that may end the effect of a fault whose victim still acknowledges packets."""
     if fault.fault == "pause" and fault.target.component is not None:
-        return _FAILED_PROBES * max(timings.probe_period, timings.probe_timeout) + timings.container_backoff
+        return frozen_restart_s(timings)
     is_silent = fault.fault == "partition" and fault.source is None
     if fault.fault == "pause" or (FAULT_KINDS[fault.fault].link and not is_silent):
         return timings.etcd_keepalive + timings.etcd_keepalive_timeout

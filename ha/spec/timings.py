@@ -10,6 +10,7 @@ usual hiccups of a loaded machine. With ``fast`` it is 1 s.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import ceil
 from typing import Annotated
 
 import msgspec
@@ -79,7 +80,7 @@ class Timings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
     store_request_timeout: Annotated[
         Period,
         Meta(
-            description="Time for which an etcd member waits for consensus, besides two election timeouts. With "
+            description="Time for which an etcd member waits for consensus, plus two election timeouts. With "
             "`behaviour: hardened`, the timeout of an API server's request to etcd."
         ),
     ] = 5.0
@@ -93,6 +94,22 @@ FAST = msgspec.structs.replace(
     client_timeout=1.0,
 )
 PRESETS: Mapping[TimingsPreset, Timings] = {"fast": FAST, "upstream": UPSTREAM}
+
+
+LIVENESS_FAILURES = 8
+"""Failed probes after which the kubelet restarts a static Pod of kubeadm."""
+
+
+def grace_period_s(timings: Timings) -> int:
+    """Return a static Pod's time from SIGTERM to SIGKILL. The default of 30 s shrinks with the timings."""
+    return ceil(3 * timings.probe_period)
+
+
+def frozen_restart_s(timings: Timings) -> float:
+    """Return the longest time until the kubelet replaces a frozen static Pod. Probes count in whole seconds."""
+    period_s, timeout_s = ceil(timings.probe_period), ceil(timings.probe_timeout)
+    detection_s = period_s + LIVENESS_FAILURES * max(period_s, timeout_s)
+    return detection_s + grace_period_s(timings) + timings.container_backoff
 
 
 def differing(timings: Timings, preset: TimingsPreset) -> dict[str, float]:

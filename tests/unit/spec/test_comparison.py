@@ -5,9 +5,9 @@ from functools import cache
 import msgspec
 import pytest
 
-from ha.spec import Benchmark, Experiment
+from ha.spec import Benchmark, Experiment, Fault, Target
 from ha.spec.comparison import ComparedFailure, Comparison, SettlingExperiment, takeover_s
-from ha.spec.load import load_benchmark
+from ha.spec.load import load_benchmark, load_topology
 
 
 @cache
@@ -55,3 +55,10 @@ def test_real_comparison_has_the_real_programs_and_tls() -> None:
     for shape in benchmark(programs="real").shapes:
         assert (shape.control_plane.engine, shape.etcd.engine, shape.timings_name) == ("kubernetes", "etcd", "upstream")
         assert shape.security != "none"
+
+
+def test_frozen_component_needs_a_repair_only_after_the_kubelet_could_have_killed_it() -> None:
+    frozen = Fault(fault="pause", target=Target(select="control-plane", component="kube-apiserver"), at_s=1.0)
+    probes_s, grace_s, backoff_s = 10 + 8 * 15, 30, 10
+    topology = load_topology("stacked-3", timings="upstream")
+    assert takeover_s(topology, "write", [frozen]) > probes_s + grace_s + backoff_s
