@@ -110,7 +110,7 @@ def _degraded_only_on(result: ComparisonResult, topology: ComparedTopology, othe
 
 def _exception(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
     """The failures that only the larger topology survives. Rows that are one experiment on the smaller count once."""
-    costs = [(row, *(cell(result, row, one.name) for one in (small, large))) for row in result.rows]
+    costs = [(row, cell(result, row, small.name), cell(result, row, large.name)) for row in result.rows]
     titles: dict[str, str] = {}
     for row, own, other in costs:
         if own.until_repair and other.survives:
@@ -149,14 +149,9 @@ def measured(result: ComparisonResult) -> str:
     limit = "up to " if min(counts.values(), default=0) < result.rounds else ""
     rounds = f"median of {limit}{result.rounds} rounds" if result.rounds > 1 else "one round"
     store = f"etcd {result.versions['etcd']}" if "etcd" in result.versions else "embedded store"
-    world = (
-        "simulated, "
-        if result.world == "sim"
-        else f"Kubernetes {result.versions['kubernetes']}, "
-        if is_real(result)
-        else ""
-    )
-    return f"{rounds} ({world}{store}, {result.timings} timings)"
+    world = "simulated, " if result.world == "sim" else ""
+    control_plane = f"Kubernetes {result.versions['kubernetes']}, " if is_real(result) else ""
+    return f"{rounds} ({world}{control_plane}{store}, {result.timings} timings)"
 
 
 def _table(result: ComparisonResult) -> Table:

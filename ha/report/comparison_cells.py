@@ -110,13 +110,14 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def brief(self) -> list[str]:
-        """The outage and the degradation in few words, without the range."""
+        """The outage and the degradation in few words. Of the range, only rounds that needed the repair."""
         if not self.survives:
             return list(filter(None, [self.summary, self.degradation]))
         window = self.longest_degradation
         is_shown = self.median_s > (min(1.0, _GAP_SHARE * window.length_s) if window else 0.0)
         parts = [f"down for {_rounded(self.median_s)}" if is_shown else "", self.degradation]
-        return list(filter(None, parts)) or [self.summary]
+        shown = list(filter(None, parts)) or [self.summary]
+        return [*shown, self.spread] if any(outage.until_repair for outage in self.outages) else shown
 
     @property
     def spread(self) -> str:

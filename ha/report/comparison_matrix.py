@@ -68,16 +68,15 @@ def _cost(result: ComparisonResult, row: ComparedRow, topology: ComparedTopology
         return el("td", "not possible", class_="c-none", title=row.obstacles[topology.name])
     found = cell(result, row, topology.name)
     own = runs(result, topology.name, row.experiments[topology.name])
-    details = [
-        found.spread if found.survives and found.brief != [found.degradation] else "",
-        text.plural(len(found.outages), "round"),
-    ]
     first, *others = found.brief
+    has_outage = found.survives and first != found.degradation
+    spread = found.spread if has_outage and found.spread not in others else ""
+    details = [spread, text.plural(len(found.outages), "round")]
     return el(
         "td",
         el("span", [_report_link(run) for run in own if run.directory], class_="reports"),
         el("a", el("b", first), href=f"#{anchor(result, row)}"),
-        dot_strip(str(found), found.lengths_s, scale_s) if found.survives and first != found.degradation else None,
+        dot_strip(str(found), found.lengths_s, scale_s) if has_outage else None,
         [el("small", words, class_="degraded") for words in others],
         el("small", " · ".join(filter(None, [*details, _machines_hit(own, topology)]))),
         class_=_look(found),

@@ -371,7 +371,7 @@ def _command(result: ComparisonResult, row: ComparedRow, topology: ComparedTopol
         "--load-balancer": "haproxy" if "haproxy" in result.versions else None,
         "--control-plane": "kubernetes" if "kubernetes" in result.versions else None,
         "--timings": result.timings if result.timings in PRESETS else None,
-        "--behaviour": "hardened" if result.behaviour == "hardened" and not is_real(result) else None,
+        "--behaviour": "hardened" if result.behaviour == "hardened" else None,
         "--world": "sim" if result.world == "sim" else None,
     }
     given = [word for option, value in options.items() if value is not None for word in (option, value)]

@@ -42,7 +42,7 @@ class Year(NamedTuple):
     degradation_s: float
     load_balancer_s: float
     is_complete: bool
-    """Whether the comparison measured every failure that the figures need."""
+    """Whether the comparison measured the whole cost of every failure that the figures need."""
 
     @property
     def cluster_s(self) -> float:
@@ -85,7 +85,7 @@ def yearly(result: ComparisonResult) -> str:
 def assumptions(result: ComparisonResult) -> str:
     """What the yearly figures assume."""
     modes = text.enumeration([f"{mode.words} ({text.percent(mode.share)})" for mode in _MODES], "or")
-    missing = "" if all(one.is_complete for one in years(result).values()) else " Not all of these were measured."
+    missing = "" if all(one.is_complete for one in years(result).values()) else " Not all were measured to their end."
     return (
         f"Assumed: each machine fails {_failures(result):.3g} times a year, independently, and its repair takes "
         f"{text.long_time(result.repair_s)}. The machine of an etcd member {modes}. Other machines crash.{missing}"
@@ -101,11 +101,12 @@ def _year(result: ComparisonResult, topology: ComparedTopology, quorum_s: float)
     failovers_s = degradation_s = 0.0
     is_complete = True
     for machines, experiment in _single_failures(topology):
-        costs = [_cost_s(one, result.repair_s) for one in _writes(result, topology, experiment)]
+        writes = _writes(result, topology, experiment)
+        costs = [_cost_s(one, result.repair_s) for one in writes]
         if costs:
             failovers_s += machines * _failures(result) * fmean(outage_s for outage_s, _ in costs)
             degradation_s += machines * _failures(result) * fmean(degraded_s for _, degraded_s in costs)
-        is_complete &= bool(costs)
+        is_complete &= bool(writes) and all(map(_is_decided, writes))
     recovered = [one for one in _writes(result, topology, "lose-load-balancer") if one.recovered]
     lost_s = fmean(sum(_cost_s(one, result.repair_s)) for one in recovered) if recovered else result.repair_s
     balancer_s = topology.machines.get("load-balancer", 0) * _failures(result) * lost_s
@@ -129,6 +130,11 @@ def _single_failures(topology: ComparedTopology) -> Iterator[tuple[float, str]]:
 
 def _writes(result: ComparisonResult, topology: ComparedTopology, experiment: str) -> list[GroupOutage]:
     return [run.outages["write"] for run in full_runs(result, topology.name, experiment) if "write" in run.outages]
+
+
+def _is_decided(found: GroupOutage) -> bool:
+    """Report whether a run shows the whole cost of its failure, and not only a lower bound."""
+    return found.until_repair or (found.recovered and found.degraded_at_least_s is None)
 
 
 def _cost_s(found: GroupOutage, repair_s: float) -> tuple[float, float]:

@@ -183,3 +183,23 @@ def test_terminal_shows_degradation_and_the_source_of_the_figures() -> None:
         console.print(render(result({"Freeze": {"small": outage(0), "large": degraded(40)}}, {"small": 1, "large": 1})))
     assert "33 % fail for 40 s" in captured.get()
     assert "hardened" in captured.get()
+
+
+@pytest.mark.parametrize(
+    ("last", "is_complete"),
+    [
+        (outage(1.0), True),
+        (outage(50.0, until_repair=True), True),
+        (outage(9.0, at_least_s=9.0), False),
+        (msgspec.structs.replace(outage(0.0), degraded_at_least_s=9.0), False),
+    ],
+)
+def test_year_is_a_lower_bound_if_a_fault_ended_before_its_effect(last: GroupOutage, *, is_complete: bool) -> None:
+    others = ("kill-etcd-leader", "isolate-etcd-leader", "pause-etcd-leader", "silence-follower", "freeze-follower")
+    outages = {name: {"small": outage(1.0)} for name in others} | {"cut-follower-from-peers": {"small": last}}
+    assert years(result(outages, {"small": 300}))["small"].is_complete == is_complete
+
+
+def test_brief_cell_does_not_hide_a_round_that_needed_the_repair() -> None:
+    outages = [outage(0.0), outage(0.0), outage(50.0, until_repair=True)]
+    assert Cell(outages=outages, lengths_s=[0.0, 0.0, 50.0]).brief == ["no outage", "down until repair in 1 round"]
