@@ -124,6 +124,19 @@ def lost_nodes(run: Run) -> list[str]:
     return [f"{nodes} marked NotReady after {text.seconds(max(lost_s.values()) - since_s)}"]
 
 
+def reactions(run: Run) -> list[str]:
+    """Return a clause for each reason why Kubernetes ended components on purpose, such as a failed probe."""
+    by_cause: dict[str, list[ComponentExit]] = {}
+    for event in run.events:
+        if isinstance(event, ComponentExit) and event.cause:
+            by_cause.setdefault(event.cause, []).append(event)
+    return [
+        f"{first.process} on {first.node} exited: {cause}"
+        + (f" (and {text.plural(len(others), 'more such exit')})" if others else "")
+        for cause, (first, *others) in by_cause.items()
+    ]
+
+
 def _failure(run: Run) -> str:
     """The gravest failure: safety first, then limits on time."""
     result = run.result

@@ -21,7 +21,7 @@ from ha.history.result import Checks, Degradation, FaultRecord, Result, Run, Una
 from ha.report import text
 from ha.report.charts import Chart, charts, table
 from ha.report.counterexample import picture
-from ha.report.finding import finding, partial_outage
+from ha.report.finding import finding, partial_outage, reactions
 from ha.report.lanes import span_of
 from ha.report.markup import (
     SIGN_CLASSES,
@@ -109,6 +109,7 @@ def _header(run: Run, replay: str | None) -> Markup:
         el("p", el("span", f"{sign} {word}", class_=f"pill v-{result.verdict}"), " ", _title(result), class_="title"),
         el("h1", finding(run)),
         el("p", f"During the outage, {'; '.join(clauses)}.") if (clauses := partial_outage(run)) else None,
+        el("p", el("b", "Restarts: "), f"{'; '.join(exits)}.") if (exits := reactions(run)) else None,
         el("p", el("b", "Claim: "), result.claim.strip(), class_="claim"),
         el("p", planted) if planted else None,
         el("p", el("a", "▶ Replay this run", href=replay)) if replay else None,

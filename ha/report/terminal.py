@@ -19,7 +19,7 @@ from rich.text import Text
 from ha.check.causes import in_force, is_crash
 from ha.history.result import Degradation, Recovery, Result, Run, Unavailability
 from ha.report import text
-from ha.report.finding import finding, findings, lost_nodes, partial_outage
+from ha.report.finding import finding, findings, lost_nodes, partial_outage, reactions
 from ha.spec import PHASES
 
 LINES = 20
@@ -47,9 +47,11 @@ def summary(run: Run) -> Text:
         *_row("repeat", [Text(result.repeat)]),
     ]
     room = LINES - len(head) - len(tail) - 4  # the title, two blank lines and the verdict
+    restarts = list(_row("restarts", _wrapped([Text(clause) for clause in reactions(run)])[: max(room, 0)]))
+    room -= len(restarts)
     recovery = list(_row("recovery", _recovery_lines(result)[: max(room, 0)]))
     title = Text(f"{result.experiment} on {result.topology}", style="bold")
-    return Text("\n").join([title, *head, *recovery, *tail, Text(), verdict(run, headline)])
+    return Text("\n").join([title, *head, *restarts, *recovery, *tail, Text(), verdict(run, headline)])
 
 
 def verdict(run: Run, headline: str | None = None) -> Text:

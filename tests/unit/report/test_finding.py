@@ -3,9 +3,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from ha.history import NodeCondition, Operation
+from ha.history import ComponentExit, NodeCondition, Operation
 from ha.history.result import Claim, Degradation, DegradedWindow, Restart, Result, Run, Unavailability, Window
-from ha.report.finding import finding, findings, lost_nodes, partial_outage
+from ha.report.finding import finding, findings, lost_nodes, partial_outage, reactions
 from tests.unit.report.sample import CONTROL_PLANES, KILL_S, sample
 
 RUN = sample()
@@ -218,3 +218,14 @@ def test_an_outage_before_the_first_fault_is_not_the_finding() -> None:
     run = changed(unavailability={"read": msgspec.structs.replace(outage(0.13), windows=[Window(3, 3.13)])})
     assert finding(run) == "No outage longer than 130 ms while the etcd leader's node was down"
     assert findings(run)[1] == ["reads stopped for 130 ms, before the first fault"]
+
+
+def test_exits_that_kubernetes_caused_are_counted_by_cause() -> None:
+    exits = [
+        ComponentExit(at_s=9.0, node=node, process="kube-scheduler", pid=1, code=1, signal=None, cause=cause)
+        for node, cause in ((CP1, "it lost its Lease"), (CP2, "it lost its Lease"), (CP3, ""))
+    ]
+    assert reactions(RUN) == []
+    assert reactions(msgspec.structs.replace(RUN, events=[*RUN.events, *exits])) == [
+        f"kube-scheduler on {CP1} exited: it lost its Lease (and 1 more such exit)"
+    ]
