@@ -95,7 +95,7 @@ async def serve_cluster(
             )
             try:
                 _publish(state_file, state)
-                await faults.serve(listener)
+                await faults.serve(listener, topology)
             finally:
                 state_file.unlink(missing_ok=True)
 

@@ -11,6 +11,7 @@ The listener refuses other users. The token also keeps out Pods, which run as th
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from hmac import compare_digest
 from math import inf
 from typing import TypeAlias
@@ -21,8 +22,9 @@ import trio
 from ha.chaos import Injector
 from ha.chaos.injector import has_seen
 from ha.history import Event, FaultEvent, ProcessRestart
-from ha.spec import Fault
+from ha.spec import Fault, Topology, rules
 from ha.spec.faults import INSTANT, is_crash
+from ha.spec.problems import Problems
 from ha.system import Running
 from ha.world import Host, Listener, Random, Stream
 
@@ -107,11 +109,11 @@ class ManualFaults:
         self.changed_at = trio.current_time()
         self.changes.unpark_all()
 
-    async def serve(self, listener: Listener) -> None:
-        """Serve ``ha chaos`` until cancelled. Then undo its faults."""
-        await trio.serve_listeners(self._serve_one, [listener])
+    async def serve(self, listener: Listener, topology: Topology) -> None:
+        """Serve ``ha chaos`` until cancelled. Then undo its faults. Rejects faults that do not fit the topology."""
+        await trio.serve_listeners(partial(self._serve_one, topology), [listener])
 
-    async def _serve_one(self, stream: Stream) -> None:
+    async def _serve_one(self, topology: Topology, stream: Stream) -> None:
         async with stream:
             try:
                 token, _, text = (await _read_line(stream)).partition(b" ")
@@ -121,6 +123,11 @@ class ManualFaults:
                 fault = msgspec.json.decode(text, type=Fault)
             except (msgspec.MsgspecError, trio.BrokenResourceError) as error:
                 self._host.log("invalid fault", error=str(error))
+                return
+            problems = Problems("fault")
+            rules.manual_fault(topology, fault, problems.report)
+            if problems.found:
+                self._host.log("invalid fault", error=str(problems.found[0]))
                 return
             to_send, events = trio.open_memory_channel[_Progress](inf)
             async with trio.open_nursery() as nursery:
