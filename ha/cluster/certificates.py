@@ -82,7 +82,12 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:  # noq
 
 
 def _candidate(topology: Topology, component: str) -> Identity:
-    """A real API server has no role for the cloud-controller-manager. A binding would delay the first Lease."""
+    """Return the identity of a component with leader election.
+
+    On a real control plane, the cloud-controller-manager is an administrator. Upstream has no role for it, and no
+    built-in role covers its Lease, Nodes, Services and volumes. A role of ours could only be bound once the API
+    serves, and no Node is initialized until then. Its key has the same owner as that of the administrator.
+    """
     lacks_role = component == "cloud-controller-manager" and engine_of(topology, "control_plane").is_real
     return Identity(f"system:{component}", (ADMINISTRATORS,) if lacks_role else ())
 

@@ -61,12 +61,7 @@ class _ApiParts:
         )
         has_pings = config.read_idle_s is not None
         heartbeat_s = config.node_status_update_s if has_pings else min(timeout_s, config.node_lease_renew_s)
-        self._lease_client = KubeClient(
-            net,
-            server,
-            user_agent="kubelet/heartbeat",
-            timeout_s=heartbeat_s,
-        )
+        self._lease_client = KubeClient(net, server, user_agent="kubelet/heartbeat", timeout_s=heartbeat_s)
         self.pods = Informer(
             client,
             POD,
