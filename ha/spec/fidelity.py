@@ -39,7 +39,8 @@ class Fidelity(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True)
         str | None,
         Meta(
             description="A comparison.json of the same failures on the real programs, relative to this file. Its runs "
-            "replace the real rounds, so no real program is needed."
+            "replace the real rounds, so no real program is needed. It must have the same `hold` and `workloads`. That "
+            "is not checked, because it does not store them."
         ),
     ] = None
     agree_at_least: Annotated[float, Meta(gt=0, le=1, description="Target: the share of cells that agree.")] = 0.9
