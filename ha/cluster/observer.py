@@ -86,6 +86,34 @@ class BackendTracker:
                 yield name, up, reason
 
 
+class LeaseTracker:
+    """Detects the changes of the holder of a Lease, and the last renewal that its successor must have respected.
+
+    `whole_seconds`: candidates compare renewal times in whole seconds, as client-go does. They then overlook a renewal
+    in the same second as the one before, which can be committed long after its holder has exited.
+    """
+
+    def __init__(self, *, whole_seconds: bool) -> None:
+        self._whole_seconds = whole_seconds
+        self._noticed: dict[str, int] = {}
+        """By Lease: the revision of the holder's last renewal before the second of its latest one."""
+
+    def update(self, old: Object | None, new: Object | None, at_s: float) -> LeaseChange | None:
+        lease = new or old
+        assert lease is not None, "a change has an old or a new object"
+        name, revision = lease["metadata"]["name"], int(lease["metadata"]["resourceVersion"])
+        if name not in LEADER_ELECTIONS:
+            return None
+        renewed = int(old["metadata"]["resourceVersion"]) if old is not None and _holder(old) else 0
+        if _holder(new) == _holder(old):
+            if _renewal_second(new) != _renewal_second(old):
+                self._noticed[name] = renewed
+            return None
+        noticed = self._noticed.pop(name, 0)
+        renewed = noticed if self._whole_seconds else renewed
+        return LeaseChange(at_s=at_s, name=name, holder=_holder(new), revision=revision, renewed_revision=renewed)
+
+
 class Observer:
     """Emits an `ha.history.Event` for every change. `now_s` returns the time of the run's clock."""
 
@@ -98,6 +126,7 @@ class Observer:
         self._now_s = now_s
         self._poll_s = poll_s
         self._nodes_by_member_id: dict[str, str] = {}
+        self._leases = LeaseTracker(whole_seconds=plan.topology.control_plane.engine == "kubernetes")
         self._evicted = trio.Event()
         self._ready: dict[str, bool] = {}
         self._blind: dict[str, bool] = {}
@@ -225,19 +254,7 @@ class Observer:
     # --- watching
 
     def _lease_changed(self, old: Object | None, new: Object | None) -> None:
-        lease = new or old
-        assert lease is not None, "a change has an old or a new object"
-        name = lease["metadata"]["name"]
-        before = _holder(old)
-        after = _holder(new)
-        if name in LEADER_ELECTIONS and after != before:
-            change = LeaseChange(
-                at_s=self._now_s(),
-                name=name,
-                holder=after,
-                revision=int(lease["metadata"]["resourceVersion"]),
-                renewed_revision=int(old["metadata"]["resourceVersion"]) if old is not None and before else 0,
-            )
+        if (change := self._leases.update(old, new, self._now_s())) is not None:
             self._emit(change)
 
     def _node_changed(self, old: Object | None, new: Object | None) -> None:
@@ -300,6 +317,10 @@ def _cpu_m(resources: Object | None) -> int:
 
 def _holder(lease: Object | None) -> str:
     return (lease or {}).get("spec", {}).get("holderIdentity") or ""
+
+
+def _renewal_second(lease: Object | None) -> str:
+    return str((lease or {}).get("spec", {}).get("renewTime")).partition(".")[0]
 
 
 def _ready(obj: Object) -> Literal["True", "False", "Unknown"]:

@@ -170,7 +170,7 @@ class LeaseChange(_Event, frozen=True, tag="lease"):
     revision: int = 0
     """Of the Lease with the new holder."""
     renewed_revision: int = 0
-    """Of the last renewal seen from the previous holder. 0: there was none."""
+    """Of the last renewal of the previous holder that every candidate must have noticed. 0: there was none."""
 
 
 class NodeCondition(_Event, frozen=True, tag="node"):

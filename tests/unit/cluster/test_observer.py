@@ -1,10 +1,12 @@
-"""The observer detects every change of a backend in the statistics of the load balancer."""
+"""The observer detects every change of a backend of the load balancer, and of the holder of a Lease."""
 
 from __future__ import annotations
 
+import pytest
+
 from ha.balancer import State, Transition
 from ha.balancer.haproxy import BackendState
-from ha.cluster.observer import BackendTracker
+from ha.cluster.observer import BackendTracker, LeaseTracker
 
 
 def changes(tracker: BackendTracker, *transitions: tuple[str, State, float], **up: bool) -> list[tuple[str, bool]]:
@@ -32,3 +34,24 @@ def test_restarted_or_silent_balancer_causes_no_change() -> None:
 
 def test_degraded_backend_is_not_up() -> None:
     assert changes(BackendTracker(), ("a", "down", 1.0), ("a", "degraded", 2.0), a=False) == [("a", False)]
+
+
+@pytest.mark.parametrize(
+    ("renewals", "whole_seconds", "renewed_revision"),
+    [
+        (["25.778", "25.780"], True, 0),
+        (["23.700", "25.778", "25.780"], True, 1),
+        (["21.700", "23.700", "25.778"], True, 2),
+        (["23.700", "25.778", "25.780"], False, 3),
+    ],
+)
+def test_takeover_is_measured_from_a_renewal_that_candidates_notice(renewals, whole_seconds, renewed_revision) -> None:
+    tracker, old, found = LeaseTracker(whole_seconds=whole_seconds), None, []
+    for revision, (holder, second) in enumerate([*(("a", one) for one in renewals), ("b", "45.752")], start=1):
+        new = {
+            "metadata": {"name": "kube-scheduler", "resourceVersion": str(revision)},
+            "spec": {"holderIdentity": holder, "renewTime": f"2026-01-01T00:00:{second}000Z"},
+        }
+        found.append(tracker.update(old, new, at_s=revision))
+        old = new
+    assert [(one.holder, one.renewed_revision) for one in found if one] == [("a", 0), ("b", renewed_revision)]
