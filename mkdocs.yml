@@ -55,6 +55,7 @@ nav:
       - Planted bugs: reference/mutants.md
   - Explanation:
       - The two worlds: explanation/worlds.md
+      - Upstream and hardened behaviour: explanation/behaviour.md
       - The network: explanation/network.md
       - Questions of operators: explanation/questions.md
       - Benchmarks: explanation/benchmarks.md

@@ -2,8 +2,8 @@ apiVersion: ha/v1
 kind: Experiment
 name: reads-without-quorum
 claim: >-
-  While a majority of the etcd members is down, consistent reads and writes fail. Cached reads and requests to a Service
-  go on.
+  While a majority of the etcd members is down, consistent reads and writes fail. Requests to a Service go on, and for a
+  while so do cached reads on open connections.
 topologies: [stacked-3, external-3]
 tuned_for: fast
 duration: 14s
@@ -17,7 +17,7 @@ expect:
   unavailability:
     write: {longest: {at_least: 4s, at_most: 11s}}
     read: {longest: {at_least: 4s, at_most: 11s}}
-    # The load balancer keeps API servers that can only read while none can write. HAProxy removes them all, so behind it
-    # cached reads stop as well.
+    # The load balancer removes all API servers, but keeps their connections. In a longer fault, liveness probes restart
+    # them, and cached reads stop as well.
     cached-read: {longest: {at_most: 2s}}
     service: {longest: {at_most: 1s}}
