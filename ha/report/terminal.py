@@ -17,7 +17,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.check.causes import in_force, is_crash
-from ha.history.result import Degradation, Recovery, Result, Run, Unavailability
+from ha.history.result import Recovery, Result, Run, Unavailability
 from ha.report import text
 from ha.report.finding import finding, findings, lost_nodes, partial_outage, reactions
 from ha.spec import PHASES
@@ -93,16 +93,11 @@ def _clients(result: Result) -> list[Text]:
         unknown = f", {text.count(counts.info)} unknown" if counts.info else ""
         outage = _outage(result.unavailability.get(group))
         lines.append(Text(f"{text.count(counts.ok)} {text.GROUPS[group]} succeeded{lost}{unknown}; {outage}"))
-    degraded = [(found.longest_s * found.share, group) for group, found in result.degradation.items() if found.windows]
+    degraded = [(group, window) for group, found in result.degradation.items() for window in found.windows]
     if degraded:
-        _, group = max(degraded)
-        lines.append(Text(_degradation(group, result.degradation[group]), "yellow"))
+        group, worst = max(degraded, key=lambda one: one[1].length_s * one[1].share)
+        lines.append(Text(text.degradation(group, worst, is_open=result.degradation[group].is_open(worst)), "yellow"))
     return lines
-
-
-def _degradation(group: str, found: Degradation) -> str:
-    window = max(found.windows, key=lambda one: one.length_s)
-    return text.degradation(group, window, is_open=found.is_open(window))
 
 
 def _outage(found: Unavailability | None) -> str:

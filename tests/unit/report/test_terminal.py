@@ -3,7 +3,16 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from ha.history.result import ArrivalCounts, Claim, Result, Run, Unavailability, WatchCounts
+from ha.history.result import (
+    ArrivalCounts,
+    Claim,
+    Degradation,
+    DegradedWindow,
+    Result,
+    Run,
+    Unavailability,
+    WatchCounts,
+)
 from ha.report import text
 from ha.report.terminal import LINES, details, summary
 from tests.unit.report.sample import sample
@@ -15,6 +24,13 @@ RESULT = RUN.result
 
 def lines(result: Result) -> list[str]:
     return summary(msgspec.structs.replace(RUN, result=result)).plain.splitlines()
+
+
+def test_clients_line_has_the_degradation_that_cost_most() -> None:
+    windows = [DegradedWindow(1, 3, 100, 60, 0), DegradedWindow(5, 8, 100, 10, 0)]
+    found = Degradation(longest_s=3, total_s=5, share=0.1, windows=windows, episodes=windows, slow_s=0.1)
+    shown = lines(msgspec.structs.replace(RESULT, degradation={"write": found}))
+    assert "            60 % of writes failed for 2.00 s" in shown
 
 
 def test_summary_ends_with_the_verdict() -> None:
