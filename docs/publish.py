@@ -3,6 +3,9 @@
     uv run python docs/publish.py comparisons     # docs/comparisons
     uv run python docs/publish.py benchmarks      # docs/benchmarks
     uv run python docs/publish.py failover scale  # single results
+    uv run python docs/publish.py real --from runs/DIR  # a comparison that has run already
+
+Of an interrupted comparison, the complete rounds are published. `fidelity` reads the published comparison `real`.
 
 A published run is a benchmark of the catalogue with the changes in `RUNS`, which bound its time. The changed file is
 published with the result, so that ``ha bench`` can repeat it. Paths of this machine are left out.
@@ -20,20 +23,23 @@ from typing import get_args
 import msgspec
 import yaml
 
+from ha.bench.comparison import complete_rounds
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
-from ha.manual.comparison import MEASURED, RECORDED, SIMULATED
+from ha.manual.comparison import MEASURED, RECORDED, REMEDIES, SIMULATED
 from ha.report import benchmark, comparison
 from ha.spec.vocabulary import MutantName
 
 ROOT = Path(__file__).resolve().parents[1]
 RUNS: dict[str, dict[str, object]] = {
-    MEASURED: {"engine": "etcd", "rounds": 7, "full_rounds": 1},
-    SIMULATED: {"world": "sim", "timings": "upstream", "rounds": 21, "full_rounds": 1},
+    MEASURED: {"programs": "real", "rounds": 3, "full_rounds": 3},
+    SIMULATED: {"world": "sim", "timings": "upstream", "rounds": 3, "full_rounds": 3},
+    REMEDIES: {"rounds": 3},
     "api": {},
     "bring-up": {"rounds": 3},
     "checker": {"rounds": 3},
     "failover": {"rounds": 5},
+    "fidelity": {"recorded": "../../docs/comparisons/real/comparison.json"},
     "load-balancer": {"rounds": 3},
     "memory": {"rounds": 1},
     "network": {},
@@ -42,49 +48,83 @@ RUNS: dict[str, dict[str, object]] = {
     "mutants": {"rounds": 1, "shrink": "5s", "mutants": sorted(get_args(MutantName))[::13]},
     "store-throughput": {},
 }
+SOURCES = {MEASURED: "stacked-or-external", SIMULATED: "stacked-or-external", REMEDIES: "frozen-member"}
+"""The benchmark of each comparison."""
 GROUPS = {"comparisons": list(RECORDED), "benchmarks": [name for name in RUNS if name not in RECORDED]}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="+", choices=[*GROUPS, *RUNS], metavar="NAME", help="one of: %(choices)s")
-    names = [name for word in parser.parse_args().names for name in GROUPS.get(word, [word])]
-    (ROOT / "runs").mkdir(exist_ok=True)
-    directory = Path(tempfile.mkdtemp(prefix="publish-", dir=ROOT / "runs"))
-    # Measure everything first: a changed file would mark the commit of the next result as dirty.
-    measured = [name for name in names if measure(name, directory)]
-    for name in measured:
-        publish(name, directory)
-    subprocess.run([sys.executable, "-m", "ha.manual"], cwd=ROOT, check=True)
-    if missing := [name for name in names if name not in measured]:
-        sys.exit(f"no result: {' '.join(missing)}; see {directory}")
+    parser.add_argument("--from", dest="run", type=Path, metavar="DIR", help="the run directory of one comparison")
+    arguments = parser.parse_args()
+    names = [name for word in arguments.names for name in GROUPS.get(word, [word])]
+    if arguments.run is None:
+        (ROOT / "runs").mkdir(exist_ok=True)
+        directory = Path(tempfile.mkdtemp(prefix="publish-", dir=ROOT / "runs"))
+        # Measure everything first: a changed file would mark the commit of the next result as dirty.
+        runs = {name: directory / name for name in names if measure(name, directory)}
+    elif len(names) == 1 and names[0] in RECORDED and (arguments.run / comparison.RESULT).exists():
+        runs = {names[0]: arguments.run}
+    else:
+        parser.error(f"--from needs a directory with {comparison.RESULT}, and one of: {', '.join(RECORDED)}")
+    for name, run in runs.items():
+        (publish_comparison if name in RECORDED else publish_benchmark)(name, run)
+    if unpublished := [
+        name for name in RECORDED if not (ROOT / "docs/comparisons" / name / comparison.RESULT).exists()
+    ]:
+        sys.stderr.write(f"the pages are not written until these are published: {' '.join(unpublished)}\n")
+    else:
+        subprocess.run([sys.executable, "-m", "ha.manual"], cwd=ROOT, check=True)
+    if missing := [name for name in names if name not in runs]:
+        sys.exit(f"no result: {' '.join(missing)}; see {ROOT / 'runs'}")
+
+
+def write_file(name: str, file: Path, **changes: object) -> None:
+    """Write the benchmark of the catalogue with the changes of `RUNS`."""
+    source = ROOT / "benchmarks" / f"{SOURCES.get(name, name)}.yaml"
+    fields = yaml.safe_load(source.read_text(encoding="utf-8")) | RUNS[name] | changes
+    file.parent.mkdir(exist_ok=True)
+    file.write_text(yaml.safe_dump(fields, sort_keys=False, default_flow_style=None, width=120), encoding="utf-8")
 
 
 def measure(name: str, directory: Path) -> bool:
     """Run one benchmark. Return whether it has a complete result, which may miss a target."""
-    source = ROOT / "benchmarks" / f"{'stacked-or-external' if name in RECORDED else name}.yaml"
     file, out = directory / f"{name}.yaml", directory / name
-    fields = yaml.safe_load(source.read_text(encoding="utf-8")) | RUNS[name]
-    file.write_text(yaml.safe_dump(fields, sort_keys=False, default_flow_style=None, width=120), encoding="utf-8")
+    write_file(name, file)
     command = [sys.executable, "-m", "ha.cli.main", "bench", str(file), "--out", str(out)]
     code = subprocess.run(command, cwd=ROOT, check=False).returncode  # noqa: S603
     return code in (0, 1) and (out / (comparison.RESULT if name in RECORDED else benchmark.RESULT)).exists()
 
 
-def publish(name: str, directory: Path) -> None:
+def publish_comparison(name: str, run: Path) -> None:
+    """Copy the complete rounds of a comparison into ``docs``, with a file that repeats them."""
+    result = complete_rounds(msgspec.json.decode((run / comparison.RESULT).read_bytes(), type=ComparisonResult))
+    if result is None:
+        sys.exit(f"{run} has no complete round")
+    if result.name != SOURCES[name] or comparison.is_real(result) == (name == SIMULATED):
+        sys.exit(f"{run} is not the comparison {name!r}: it has another benchmark or other programs")
+    data = Path("docs", "comparisons", name, comparison.RESULT)
+    file, full_rounds = data.with_suffix(".yaml"), len({one.round for one in result.runs if not one.is_short})
+    write_file(name, ROOT / file, rounds=result.rounds, full_rounds=full_rounds)
+    result = msgspec.structs.replace(
+        result,
+        runs=[msgspec.structs.replace(one, directory="") for one in result.runs],
+        # A resumed comparison has only the duration of its last part.
+        duration_s=max(result.duration_s, sum(one.took_s for one in result.runs if result.world == "real")),
+        run_dir="",
+        repeat=f"ha bench {file}",
+    )
+    (ROOT / data).write_bytes(msgspec.json.encode(result) + b"\n")
+
+
+def publish_benchmark(name: str, run: Path) -> None:
     """Copy a result, and the file that produced it, into ``docs``."""
-    result: ComparisonResult | BenchmarkResult
-    if name in RECORDED:
-        data = Path("docs", "comparisons", name, comparison.RESULT)
-        result = msgspec.json.decode((directory / name / comparison.RESULT).read_bytes(), type=ComparisonResult)
-        runs = [msgspec.structs.replace(run, directory="") for run in result.runs]
-        result = msgspec.structs.replace(result, runs=runs)
-    else:
-        data = Path("docs", "benchmarks", f"{name}.json")
-        result = msgspec.json.decode((directory / name / benchmark.RESULT).read_bytes(), type=BenchmarkResult)
+    data = Path("docs", "benchmarks", f"{name}.json")
+    result = msgspec.json.decode((run / benchmark.RESULT).read_bytes(), type=BenchmarkResult)
     file = data.with_suffix(".yaml")
     if RUNS[name]:
-        (ROOT / file).write_bytes((directory / f"{name}.yaml").read_bytes())
+        write_file(name, ROOT / file)
     result = msgspec.structs.replace(result, run_dir="", repeat=f"ha bench {file if RUNS[name] else name}")
     (ROOT / data).write_bytes(msgspec.json.encode(result) + b"\n")
 
