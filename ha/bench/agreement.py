@@ -5,6 +5,10 @@ verdict. Short rounds are left out, because they end before a degradation or a t
 
 * Durations agree within 25 % of the real one, or within 0.5 s. Shares agree within 5 points.
 * "Until repair" agrees only with "until repair".
+* The share of bad writes is that during the degradations. Over the whole fault it would depend on how long the fault
+  was held, which differs between runs.
+* Whether a fault hits the etcd leader can be chance. Simulated rounds count only if a real one did the same,
+  unless none is left then.
 * A figure that a side did not observe does not agree.
 * A takeover is a cell only if both sides observed one: whether a fault hits the holder of a Lease is chance.
 * The degradation is no cell if writes stop until repair on both sides. It would describe the seconds around the outage.
@@ -64,8 +68,10 @@ def cells(real: ComparisonResult | None, simulated: ComparisonResult) -> list[Ce
     for row in simulated.rows:
         for topology, experiment in row.experiments.items():
             if topology not in row.obstacles and (topology, experiment) not in found:
-                sides = (_full_runs(side, topology, experiment) for side in (real, simulated))
-                found[topology, experiment] = [Cell(row.title, topology, *one) for one in _figures(*sides)]
+                measured, predicted = (_full_runs(side, topology, experiment) for side in (real, simulated))
+                alike = [run for run in predicted if any(run.hit_leader == other.hit_leader for other in measured)]
+                figures = _figures(measured, alike or predicted)
+                found[topology, experiment] = [Cell(row.title, topology, *one) for one in figures]
     return [cell for some in found.values() for cell in some]
 
 
@@ -101,7 +107,13 @@ def _outage_s(writes: Sequence[GroupOutage]) -> float | None:
 
 
 def _bad_percent(writes: Sequence[GroupOutage]) -> float | None:
-    return _median([100 * one.bad_share for one in writes if one.bad_share is not None])
+    return _median([100 * share for share in map(_bad_share, writes) if share is not None])
+
+
+def _bad_share(writes: GroupOutage) -> float | None:
+    if writes.until_repair or not writes.degraded:
+        return writes.bad_share
+    return sum(one.failed + one.slow for one in writes.degraded) / sum(one.requests for one in writes.degraded)
 
 
 def _degradation_s(writes: Sequence[GroupOutage]) -> float | None:

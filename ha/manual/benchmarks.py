@@ -16,8 +16,10 @@ _DIRECTORY = Path(__file__).parents[2] / "docs" / "benchmarks"
 METHODS = {
     "fidelity": "Each failure of [the comparison](stacked-or-external.md) runs in the simulation and on the real "
     "programs, with upstream timings. A cell agrees if the medians differ by at most 25 % or 0.5 s of a duration, or "
-    "by 5 points of a share. Bad writes are those during the fault that failed or were slow. A figure that a side did "
-    "not observe does not agree. A takeover counts only if both sides observed one. The real rounds take over an "
+    "by 5 points of a share. Bad writes are those during a degradation that failed or were slow. A figure that a side "
+    "did not observe does not agree. A takeover counts only if both sides observed one. Simulated rounds that differ "
+    "from all real ones in whether the fault hit the etcd leader are left out. "
+    "[Why cells disagree](behaviour.md#why-figures-differ). The real rounds take over an "
     "hour; the field [`recorded`](../reference/files.md#measure-fidelity) names earlier ones to use instead.",
     "failover": "Writes go to the members in turn, and no client waits for a response. The figure is the longest time "
     "between two acknowledgements. A case names the fault, the heartbeat and the election timeout. The timeout is "

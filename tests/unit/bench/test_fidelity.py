@@ -113,12 +113,18 @@ def test_figures_are_medians_of_the_full_rounds_with_a_verdict() -> None:
         msgspec.structs.replace(run(99), verdict="inconclusive"),
     ]
     degraded = [DegradedWindow(0, 2, 9, 3, 0), DegradedWindow(5, 45, 900, 300, 0)]
-    found = figures([run(1), run(2), run(9), *ignored], [run(3, bad_share=0.33, degraded=degraded)])
+    found = figures([run(1), run(2), run(9), *ignored], [run(3, bad_share=0.2, degraded=degraded)])
     assert {name: cell[3:] for name, cell in found.items()} == {
         OUTAGE: (2, 3),
-        BAD_WRITES: (10, 33),
+        BAD_WRITES: (10, pytest.approx(100 / 3)),
         DEGRADATION: (0, 40),
     }
+
+
+def test_a_fault_that_spared_the_leader_is_compared_with_one_that_did_too() -> None:
+    on_leader = msgspec.structs.replace(run(1.5), hit_leader=True)
+    assert figures([run(0.1)], [on_leader, on_leader, run(0.2)])[OUTAGE].simulated == 0.2
+    assert figures([run(0.1)], [on_leader])[OUTAGE].simulated == 1.5
 
 
 def test_a_lower_bound_is_no_duration() -> None:
