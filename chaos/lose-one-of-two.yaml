@@ -9,7 +9,9 @@ tuned_for: fast
 duration: 12s
 observe: 100ms
 workloads:
-  - {type: register, rate: 20}
+  # Requests wait for their timeout while there is no leader, so few clients would soon all be waiting.
+  - {type: register, clients: 24, rate: 20}
+  - {type: create, clients: 16, rate: 15}
 faults:
   - {fault: kill, target: {select: control-plane, take: one}, at: 2s, for: 5s}
 expect:

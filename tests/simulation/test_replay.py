@@ -61,11 +61,11 @@ def test_looking_around_does_not_change_the_run(
     assert "none: the node is down" in printed
     assert "became leader at term 2" in printed
     assert re.search(r"^2-\d+( +term 1){3}", printed, re.MULTILINE)
-    assert re.search(r"^\d+-\d+(?=.* - )(?=.*term 2)", printed, re.MULTILINE), "the dead member lacks the new term"
+    assert re.search(r"^\d+-\d+(?=.* -( |$))(?=.*term 2)", printed, re.MULTILINE), "the dead member lacks the new term"
     assert "unknown component 'nothing'" in printed
     assert "not a positive duration" in printed
     what_if, original = (line for line in printed.splitlines() if "Passed" in line)
-    assert "the etcd leader's node was frozen, and etcd-3 was down" in what_if
+    assert "the etcd leader's node was down, and etcd-2 was frozen" in what_if
     assert "two of three etcd members" not in original
     assert digests == [run_scenario(KUBERNETES, load_scenario(scenario, None).scenario, seed=3)[1].digest()]
 
