@@ -86,6 +86,8 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult, remedies: Com
         "- A share: so many writes failed or took over a second, while others succeeded.",
         "- *Until repair*: the effect [outlasted the timeouts](../how-to/compare.md#how-long-a-fault-lasts) that could",
         "  end it.",
+        "- These clients reconnect after a timeout. Clients in Go",
+        "  [wait longer](behaviour.md#where-the-model-still-differs) for a frozen or silent API server.",
         "",
         *_evidence(MEASURED, measured),
         "",

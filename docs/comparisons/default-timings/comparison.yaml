@@ -4,26 +4,30 @@ name: stacked-or-external
 question: What does each failure cost the users of a cluster, with stacked and with external etcd?
 measure: comparison
 of: [stacked-3, external-3]
-rounds: 21
+rounds: 1
 full_rounds: 1
-pace: 0.4
+hold: until-settled
 failures:
 - {title: Lose one control plane, experiment: kill-control-plane}
 - {title: Lose the etcd leader's machine, experiment: kill-etcd-leader}
 - {title: Lose two control planes, experiment: lose-two-control-planes}
-- {title: Lose a control plane and an etcd member, experiment: double-failure, stacked: lose-two-control-planes}
-- {title: Lose the etcd quorum, experiment: lose-quorum-and-recover}
+- {title: Freeze an etcd follower's machine, experiment: freeze-follower}
 - {title: Freeze the etcd leader's machine, experiment: pause-etcd-leader}
+- {title: Cut a follower from its peers, experiment: cut-follower-from-peers}
+- {title: A follower's machine goes silent, experiment: silence-follower}
 - {title: Isolate the etcd leader's machine, experiment: isolate-etcd-leader}
+- {title: Lose a control plane and a member, experiment: double-failure, stacked: lose-two-control-planes}
+- {title: Lose the etcd quorum, experiment: lose-quorum-and-recover}
+- {title: Lose the load balancer, experiment: lose-load-balancer}
 - {title: Slow disk on the etcd leader, experiment: slow-disk-on-leader}
 - {title: Restart all machines one by one, experiment: rolling-restart-external, stacked: rolling-restart}
 - {title: Power cut of all machines, experiment: cold-restart}
 workloads:
-- {type: create, clients: 32, rate: 60}
-- {type: register, clients: 16, rate: 30, keys: 10}
-- {type: cached-read, rate: 30}
-- {type: service, rate: 50}
-- {type: rollout, replicas: 1, rate: 0.7}
-- {type: replacement, replicas: 2, rate: 0.7}
+- {type: create, clients: 48, rate: 100}
+- {type: register, clients: 12, rate: 25, keys: 10}
+- {type: cached-read, clients: 10, rate: 20}
+- {type: service, rate: 20}
+- {type: rollout, replicas: 1, rate: 1}
+- {type: replacement, replicas: 2, rate: 1}
 world: sim
 timings: upstream
