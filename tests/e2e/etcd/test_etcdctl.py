@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -171,6 +172,19 @@ def read_puts(watch: subprocess.Popen[str], until: str) -> list[str]:
     return keys[1:]
 
 
+@contextmanager
+def leader_down(home: Path) -> Iterator[None]:
+    command = [*COMMAND, "chaos", "kill", "etcd-leader"]
+    with subprocess.Popen(command, env=os.environ | {"HOME": str(home)}, stdout=subprocess.PIPE, text=True) as fault:
+        try:
+            assert fault.stdout.readline().startswith("kill etcd-leader")
+            yield
+        finally:
+            fault.send_signal(signal.SIGINT)
+            printed = fault.communicate()[0]
+    assert "undo" in printed
+
+
 def test_clients_continue_while_the_node_of_the_leader_is_down(endpoints: str, home: Path) -> None:
     """Each put is a new client, which chooses a member. The watch and the renewal of the lease change members.
 
@@ -179,15 +193,14 @@ def test_clients_continue_while_the_node_of_the_leader_is_down(endpoints: str, h
     lease = etcdctl(endpoints, "lease", "grant", "5").split()[1]
     watch_all = partial(running, endpoints, "watch", "--prefix", "k/", "--rev", "1")
     with running(endpoints, "lease", "keep-alive", lease), watch_all() as watch:
-        command = [*COMMAND, "chaos", "kill", "etcd-leader", "--for", "5s"]
-        fault = subprocess.Popen(command, env=os.environ | {"HOME": str(home)}, stdout=subprocess.DEVNULL)
         written, attempts = [], 0
-        while fault.poll() is None:
-            attempts += 1
-            key = f"k/{attempts:04}"
-            if etcdctl(endpoints, "put", key, "v", "--lease", lease) == "OK\n":
-                written.append(key)
-        assert fault.returncode == 0
+        with leader_down(home):
+            while len(written) < 10:
+                attempts += 1
+                assert attempts < 20, "only the puts during the election may fail"
+                key = f"k/{attempts:04}"
+                if etcdctl(endpoints, "put", key, "v", "--lease", lease) == "OK\n":
+                    written.append(key)
         watched = read_puts(watch, until=written[-1])
         if written[-1] not in watched:
             assert "no leader" in watch.stderr.read()
@@ -195,5 +208,5 @@ def test_clients_continue_while_the_node_of_the_leader_is_down(endpoints: str, h
                 watched = read_puts(again, until=written[-1])
     unknown = set(watched) - set(written)
     assert [key for key in watched if key not in unknown] == written
-    assert len(unknown) <= attempts - len(written) < 10 < len(written)
+    assert len(unknown) <= attempts - len(written)
     assert set(written) <= set(etcdctl(endpoints, "get", "--prefix", "k/", "--keys-only").split())
