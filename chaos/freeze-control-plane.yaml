@@ -15,4 +15,5 @@ faults:
 expect:
   recovery:
     controller_manager_takeover: {at_least: 1s, at_most: 4s}
-    node_not_ready: {at_least: 4s, at_most: 8s}
+    # The grace period of 5 s counts from the last heartbeat, which is up to 1.04 s old.
+    node_not_ready: {at_least: 3.9s, at_most: 8s}

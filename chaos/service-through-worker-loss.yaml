@@ -18,5 +18,6 @@ expect:
   unavailability:
     service: {longest: {at_most: 3s}}
   recovery:
-    node_not_ready: {at_least: 4s, at_most: 8s}
-    pods_running_elsewhere: {at_least: 34s, at_most: 39s}
+    # The grace period of 5 s counts from the last heartbeat, which is up to 1.04 s old.
+    node_not_ready: {at_least: 3.9s, at_most: 8s}
+    pods_running_elsewhere: {at_least: 33.9s, at_most: 39s}
