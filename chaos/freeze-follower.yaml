@@ -6,7 +6,7 @@ claim: >-
   clients gives up on it. Then all succeed, and no acknowledged write is lost.
 topologies: [stacked-3, external-3]
 tuned_for: fast
-duration: 11s
+duration: 12s
 observe: 100ms
 workloads:
   - {type: create, clients: 32, rate: 20}

@@ -14,7 +14,7 @@ workloads:
 faults:
   - {fault: pause, target: {select: etcd-2, component: etcd}, at: 2s, for: 4s}
   # The watchdog. With upstream timings it acts after 5 s. The kubelet restarts the member.
-  - {fault: kill, target: {select: etcd-2, component: etcd}, at: 2.5s}
+  - {fault: kill, target: {select: etcd-2, component: etcd}, at: 2.5s, for: 100ms}
 expect:
   unavailability:
     write: {longest: {at_most: 3s}}
