@@ -38,7 +38,7 @@ RUNS: dict[str, dict[str, object]] = {
     "api": {},
     "bring-up": {"rounds": 3},
     "checker": {"rounds": 3},
-    "failover": {"rounds": 5},
+    "failover": {"rounds": 11},
     "fidelity": {"rounds": 3, "recorded": "../../docs/comparisons/real/comparison.json"},
     "load-balancer": {"rounds": 3},
     "memory": {"rounds": 1},
