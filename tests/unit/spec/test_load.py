@@ -181,7 +181,14 @@ def test_each_file_is_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
     original = parse.parse_all
     monkeypatch.setattr(parse, "parse_all", lambda path: parsed.append(path.stem) or original(path))
     load_scenario("stacked-3")
-    assert sorted(parsed) == ["external-3", "external-5", "kill-etcd-leader", "stacked-3", "stacked-5"]
+    assert sorted(parsed) == [
+        "external-3",
+        "external-3-paired",
+        "external-5",
+        "kill-etcd-leader",
+        "stacked-3",
+        "stacked-5",
+    ]
 
 
 def test_an_experiment_cannot_run_on_an_experiment() -> None:
