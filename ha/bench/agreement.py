@@ -124,7 +124,7 @@ def _degradation_s(writes: Sequence[GroupOutage]) -> float | None:
 
 
 def _duration_s(ended_s: Sequence[float], rounds: int, *, until_repair: bool) -> float | None:
-    """As in the table of a comparison, a disturbance ends by itself if it did so in at least half of the rounds."""
+    """Return the median if at least half of the rounds recovered without a repair, as a comparison's table does."""
     if 2 * len(ended_s) >= rounds:
         return _median(ended_s)
     return UNTIL_REPAIR if until_repair else None

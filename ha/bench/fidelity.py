@@ -1,6 +1,6 @@
 """How well the simulation predicts the real programs: the same comparison on both, judged by `agreement`.
 
-Each side is a comparison in a directory of its own, which resumes like any other. The real side can be a recording.
+Each side is a resumable comparison in a separate directory. The real side can be a recording.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ A range is retried after the code Unavailable. Any other request is retried only
 ``retry.go``). Only watches require a leader.
 
 Upstream has one client for each resource, for each health check and for compaction. Here each prefix of keys has a
-`_Channel`, with its own rotation and connections. So every resource finds a bad member by itself.
+`_Channel`, with its own rotation and connections. So each resource detects a bad member separately.
 
 Deviation: upstream has a watch for each resource, and our API server has one for all. That watch ends with the first
 connection to its member that ends, as the watch of the busiest resource does.

@@ -48,7 +48,7 @@ class RequestVote(_Message, frozen=True, tag="request_vote", omit_defaults=True)
 
 
 class TimeoutNow(_Message, frozen=True, tag="timeout_now"):
-    """The leader of this term tells its successor to campaign (thesis 3.10, `ha.raft.ticking`)."""
+    """The leader's request that its successor start an election (thesis 3.10, `ha.raft.ticking`)."""
 
     term: int
 

@@ -229,7 +229,7 @@ def slow_s(timings: Timings) -> float:
 
 
 def takeover_s(topology: Topology, group: str, faults: Sequence[Fault] = (), *, pods_lost: bool = False) -> float:
-    """Return the time within which an operation group recovers by itself from faults that the cluster survives.
+    """Return the time within which an operation group recovers from survivable faults without a repair.
 
     Only a longer outage or degradation shows that a repair is needed. `pods_lost`: they hit a node that runs Pods.
     """

@@ -1,7 +1,7 @@
 """Health endpoints: whether the process is alive, and whether it can serve reads and writes.
 
 `UpstreamHealth` has upstream's checks. ``/livez`` and ``/healthz`` include ``etcd``, and ``/readyz`` also
-``etcd-readiness``. Each of the two reads a key through a client of its own, at most once in half its timeout. Other
+``etcd-readiness``. Each of the two reads a key through a separate client, at most once in half its timeout. Other
 callers get the result of the latest *started* read that has ended. So with one bad member of three, the next read
 succeeds before the bad one times out. Only the caller that started the bad read sees a failure, and a load balancer
 rarely sees three in a row.
