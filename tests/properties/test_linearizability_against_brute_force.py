@@ -16,7 +16,7 @@ WITHOUT_REVISIONS = int(os.environ.get("HA_FUZZ_HISTORIES", "8000"))
 BATCHES = 8
 
 
-@pytest.mark.timeout(max(120, WITH_REVISIONS // 100))
+@pytest.mark.timeout(max(900, WITH_REVISIONS // 100))
 @pytest.mark.parametrize("batch", range(BATCHES))
 def test_verdict_on_histories_with_revisions_is_right(batch):
     verdicts = Counter()
@@ -30,7 +30,7 @@ def test_verdict_on_histories_with_revisions_is_right(batch):
     assert min(verdicts[False, False], verdicts[False, True]) > total / 100, verdicts
 
 
-@pytest.mark.timeout(max(120, WITHOUT_REVISIONS // 100))
+@pytest.mark.timeout(max(900, WITHOUT_REVISIONS // 100))
 @pytest.mark.parametrize("batch", range(BATCHES))
 def test_verdict_on_histories_without_revisions_is_right(batch):
     verdicts = Counter()

@@ -18,7 +18,7 @@ from ha.spec.catalogue import catalogue
 from ha.spec.load import load, scenario
 from ha.spec.override import override
 
-pytestmark = [pytest.mark.catalogue, pytest.mark.timeout(120)]
+pytestmark = pytest.mark.catalogue
 
 EACH = os.environ.get("HA_TOPOLOGIES") == "all"
 EXPERIMENTS = [

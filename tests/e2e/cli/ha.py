@@ -7,6 +7,8 @@ import os
 import subprocess
 import sys
 import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -66,9 +68,21 @@ def passing_run(file: str | Path, directory: Path, *options: str, seed: int, tim
     return json.loads(done.stdout)
 
 
-def start(*arguments: str | Path) -> subprocess.Popen[bytes]:
-    """Start a command."""
-    return subprocess.Popen([*COMMAND, *map(str, arguments)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+@contextmanager
+def started(*arguments: str | Path) -> Iterator[subprocess.Popen[bytes]]:
+    """Start a command. Kill it at the end, so that a test that fails leaves no cluster to slow down the next ones."""
+    with subprocess.Popen([*COMMAND, *map(str, arguments)], stdout=subprocess.DEVNULL) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def wait_until(condition: Callable[[], object], process: subprocess.Popen[bytes]) -> None:
+    """Wait for a condition that a running command brings about."""
+    while not condition():
+        assert process.poll() is None, "the command ended first"
+        time.sleep(0.02)
 
 
 def processes_of(directory: Path) -> list[int]:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import json
 import signal
-import time
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from ha.history.benchmark import BenchmarkResult, Row
-from tests.e2e.cli.ha import ha, processes_of, start, wait_gone
+from tests.e2e.cli.ha import ha, processes_of, started, wait_gone, wait_until
 from tests.e2e.etcd.real_etcd import etcd_binary
 from tests.programs import require
 
@@ -111,13 +110,10 @@ def test_ctrl_c_leaves_no_process(tmp_path: Path, measure: str) -> None:
     etcd_binary(), require("haproxy")  # fails without them
     file, out = tmp_path / "small.yaml", tmp_path / "run"
     file.write_text(HEADER + measure)
-    bench = start("bench", file, "--out", out)
-    deadline = time.monotonic() + 60
-    while len(processes_of(out)) < 7:
-        assert time.monotonic() < deadline, "no process started"
-        time.sleep(0.02)
-    bench.send_signal(signal.SIGINT)
-    assert bench.wait(timeout=20) == 130
+    with started("bench", file, "--out", out) as bench:
+        wait_until(lambda: len(processes_of(out)) >= 7, bench)
+        bench.send_signal(signal.SIGINT)
+        assert bench.wait(timeout=20) == 130
     assert wait_gone(out, within_s=2) == []
 
 
@@ -135,13 +131,11 @@ def test_ctrl_c_keeps_the_finished_steps_and_the_next_run_continues(tmp_path: Pa
     etcd_binary()  # fails without one
     file, first, second = tmp_path / "small.yaml", tmp_path / "runs" / "1", tmp_path / "runs" / "2"
     file.write_text(HEADER + FAILOVER.replace("rounds: 2", "rounds: 3"))
-    bench = start("bench", file, "--out", first)
-    deadline = time.monotonic() + 60
-    while not (first / "steps.jsonl").exists() or (first / "steps.jsonl").read_text().count("\n") < 3:
-        assert time.monotonic() < deadline, "no step was finished"
-        time.sleep(0.05)
-    bench.send_signal(signal.SIGINT)
-    assert bench.wait(timeout=20) == 130
+    steps = first / "steps.jsonl"
+    with started("bench", file, "--out", first) as bench:
+        wait_until(lambda: steps.exists() and steps.read_text().count("\n") >= 3, bench)
+        bench.send_signal(signal.SIGINT)
+        assert bench.wait(timeout=20) == 130
     partial = msgspec.json.decode((first / "benchmark.json").read_bytes(), type=BenchmarkResult)
     assert 2 <= sum(len(row.ours_rounds) for row in partial.rows) < 6
     done = ha("bench", file, "--json", "--out", second)

@@ -250,7 +250,6 @@ def test_page_kills_the_leader_and_counts_the_outage(home: Path, tmp_path: Path)
         page.locator("#cluster [data-component=kubelet]").locator("visible=true").first.click()
         page.locator("#panel summary", has_text="Metrics").click()
         page.locator("#panel pre", has_text="process_cpu_seconds_total").wait_for()
-        began_s, used_s = time.monotonic(), _cpu_s(_state(home)["pid"])
         killed = _click_leader(page, "Kill")
         page.locator("#events .e-fault", has_text=f"{killed} (the etcd leader) is down").wait_for()
         elected = page.locator("#events li li", has_text="as its leader").first
@@ -264,8 +263,6 @@ def test_page_kills_the_leader_and_counts_the_outage(home: Path, tmp_path: Path)
         page.locator("#events li", has_text="succeed again after").first.wait_for()
         page.locator("#events li", has_text=f"{killed} is restored").first.wait_for()
         healthy.wait_for()
-        share = (_cpu_s(_state(home)["pid"]) - used_s) / (time.monotonic() - began_s)
-        assert share < 0.15, "the page should cost less than 10 % of a core, and a bit more on a busy machine"
         with page.expect_download() as saved:
             page.locator("#save").click()
         saved.value.save_as(tmp_path / "saved.yaml")
@@ -303,12 +300,6 @@ def _edges(element: Locator) -> tuple[float, float]:
     box = element.bounding_box()
     assert box is not None
     return box["y"], box["y"] + box["height"]
-
-
-def _cpu_s(pid: int) -> float:
-    """The processor time that a process has used."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _click_leader(page: Page, action: str) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import signal
-import time
 from pathlib import Path
 
 import msgspec
@@ -12,7 +11,7 @@ import pytest
 
 from ha.history.result import Result
 from ha.report import text
-from tests.e2e.cli.ha import ha, passing_run, processes_of, start, wait_gone
+from tests.e2e.cli.ha import ha, passing_run, processes_of, started, wait_gone, wait_until
 from tests.e2e.etcd.real_etcd import etcd_binary
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
@@ -124,15 +123,11 @@ def test_sigkill_of_the_supervisor_leaves_no_etcd(tmp_path: Path) -> None:
     etcd = f"etcd: {{topology: external, engine: etcd, binary: {etcd_binary()}}}"
     file.write_text(f"apiVersion: ha/v1\nkind: Topology\nname: mine\nnodes: [{{role: etcd, count: 3}}]\n{etcd}\n")
     directory = tmp_path / "run"
-    run = start("run", file, "--out", directory)
     logs = [directory / "logs" / f"etcd-{i}" / "etcd.log" for i in (1, 2, 3)]
-    deadline = time.monotonic() + 30
-    while not all(log.exists() and "ready to serve client requests" in log.read_text() for log in logs):
-        assert time.monotonic() < deadline, "etcd did not start"
-        time.sleep(0.02)
-    assert len(processes_of(directory)) > 6
-    run.send_signal(signal.SIGKILL)
-    run.wait()
+    with started("run", file, "--out", directory) as run:
+        wait_until(lambda: all(log.exists() and "ready to serve client" in log.read_text() for log in logs), run)
+        assert len(processes_of(directory)) > 6
+        run.send_signal(signal.SIGKILL)
     assert wait_gone(directory, within_s=2) == []
 
 

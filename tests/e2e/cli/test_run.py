@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.cli.ha import passing_run, processes_of, start, wait_gone
+from tests.e2e.cli.ha import passing_run, processes_of, started, wait_gone, wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
@@ -18,23 +18,19 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 @pytest.mark.parametrize("moment", range(3))
 def test_sigkill_leaves_no_process(tmp_path: Path, moment: int) -> None:
     directory = tmp_path / "killed"
-    run = start("run", "stacked-3", "--out", directory)
-    time.sleep(random.Random(moment).uniform(0.3, 8))  # a random moment is the point
-    run.send_signal(signal.SIGKILL)
-    run.wait()
+    with started("run", "stacked-3", "--out", directory) as run:
+        time.sleep(random.Random(moment).uniform(0.3, 8))  # a random moment is the point
+        run.send_signal(signal.SIGKILL)
     assert wait_gone(directory, within_s=2) == []
 
 
 def test_ctrl_c_undoes_faults_and_stops_processes(tmp_path: Path) -> None:
     directory = tmp_path / "interrupted"
-    run = start("run", "stacked-3", "--out", directory)
     events = directory / "events.jsonl"
-    deadline = time.monotonic() + 60
-    while not (events.exists() and '"event":"fault"' in events.read_text()):
-        assert time.monotonic() < deadline, "no fault was ever injected"
-        time.sleep(0.05)
-    run.send_signal(signal.SIGINT)
-    assert run.wait(timeout=30) == 130
+    with started("run", "stacked-3", "--out", directory) as run:
+        wait_until(lambda: events.exists() and '"event":"fault"' in events.read_text(), run)
+        run.send_signal(signal.SIGINT)
+        assert run.wait(timeout=30) == 130
     assert processes_of(directory) == []
     faults = [json.loads(line) for line in events.read_text().splitlines() if '"event":"fault"' in line]
     assert [fault["action"] for fault in faults] == ["inject", "undo"]
@@ -42,12 +38,11 @@ def test_ctrl_c_undoes_faults_and_stops_processes(tmp_path: Path) -> None:
 
 def test_second_ctrl_c_stops_immediately(tmp_path: Path) -> None:
     directory = tmp_path / "twice"
-    run = start("run", "stacked-3", "--out", directory)
-    while not (directory / "events.jsonl").exists():
-        time.sleep(0.02)
-    run.send_signal(signal.SIGINT)
-    run.send_signal(signal.SIGINT)
-    assert run.wait(timeout=10) == 130
+    with started("run", "stacked-3", "--out", directory) as run:
+        wait_until((directory / "events.jsonl").exists, run)
+        run.send_signal(signal.SIGINT)
+        run.send_signal(signal.SIGINT)
+        assert run.wait(timeout=10) == 130
     assert wait_gone(directory, within_s=2) == []
 
 

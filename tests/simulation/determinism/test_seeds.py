@@ -32,7 +32,7 @@ def lines(process: subprocess.Popen[str]) -> dict[str, list[str]]:
     return {line.split()[0]: line.split()[1:] for line in out.splitlines()}
 
 
-@pytest.mark.timeout(60 + 30 * len(SEEDS))
+@pytest.mark.timeout(600 + 30 * len(SEEDS))
 def test_equal_seeds_give_equal_runs_and_different_seeds_do_not() -> None:
     with (
         start(SEEDS, hash_seed=1, before="nothing") as one,

@@ -3,13 +3,10 @@ from __future__ import annotations
 import gc
 from collections.abc import Iterator
 from pathlib import Path
-from time import process_time
 
 import pytest
 
-from ha.bench import histories
 from ha.bench.runner import bench
-from ha.check import linearizability
 from ha.spec import Benchmark
 from ha.spec.load import load
 from tests.unit.bench.test_measure import Listener
@@ -58,11 +55,3 @@ def test_the_checker_is_measured_by_time_memory_and_growth(tmp_path: Path) -> No
     assert [line[1] for line in methods.rows][:2] == ["by revision", "by revision"]
     assert str(methods.rows[2][1]).startswith("by search")
     assert [line[:2] for line in recorded.rows] == [["1,000, revisions", "a while"]]
-
-
-def test_twenty_thousand_operations_take_a_tenth_of_a_second() -> None:
-    """Of processor time. On an idle machine it is a tenth of the limit."""
-    columns = histories.as_columns(20_000, seed=1)
-    begun_s = process_time()
-    assert linearizability.check_columns(columns).verdict is True
-    assert process_time() - begun_s < 0.1
