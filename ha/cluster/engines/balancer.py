@@ -73,11 +73,13 @@ def _config(plan: Plan, node: str) -> balancer.Config:
     )
     if plan.topology.is_hardened:
         return config
+    # A frozen API server fails the TLS handshake after one interval. Without TLS, the check must end as soon.
+    check_intervals = 1 if config.check_tls is None else 5  # 10 s at an interval of 2 s
     return msgspec.structs.replace(  # kubeadm's guide, and HAProxy's defaults of inter, fall and rise
         config,
         upstream=True,
         check_path="/healthz",
-        check_timeout_s=max(5 * interval_s, TIMEOUT_MIN_S),  # 10 s at an interval of 2 s
+        check_timeout_s=max(check_intervals * interval_s, TIMEOUT_MIN_S),
         connect_timeout_s=max(2.5 * interval_s, TIMEOUT_MIN_S),  # 5 s
         fall=3,
         rise=2,
