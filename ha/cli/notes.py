@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from math import ceil
 from pathlib import Path
 
 import ha
@@ -11,6 +12,7 @@ from ha.history.result import Result
 from ha.spec import Scenario
 from ha.spec.durations import format_duration
 from ha.spec.load import LoadedScenario
+from ha.spec.override import request_rate_per_s
 from ha.spec.timings import nearest_preset
 
 _DIGEST = re.compile(rb"^# Digest of the trace: ([0-9a-f]+)", re.MULTILINE)
@@ -26,6 +28,13 @@ def scaling_note(spec: Scenario, loaded: LoadedScenario) -> Iterator[str]:
             f"{preset} timings multiply all times and limits of {spec.experiment.name} by {factor:g} (the load lasts "
             f"{duration}); to keep them as written, set 'tuned_for: {preset}' in the experiment"
         )
+
+
+def rate_note(spec: Scenario, loaded: LoadedScenario) -> Iterator[str]:
+    """Yield a note if the clients send fewer requests than the experiment states."""
+    sent, stated = request_rate_per_s(spec.experiment), request_rate_per_s(loaded.scenario.experiment)
+    if sent != stated:
+        yield f"the clients send {sent:g} requests per second, not {stated:g}; for all, use --max-rate {ceil(stated)}"
 
 
 def digest_note(file: Path, result: Result) -> Iterator[str]:

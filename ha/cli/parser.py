@@ -100,6 +100,12 @@ def _run(commands: _Commands[argparse.ArgumentParser]) -> None:
     )
     parser.add_argument("--seed", type=_seed, help="the source of every random choice (default: a new one)")
     parser.add_argument("--repeat", type=_positive, default=1, metavar="N", help="run N times with successive seeds")
+    parser.add_argument(
+        "--max-rate",
+        type=_positive,
+        metavar="N",
+        help="lower the rates of all workloads to N requests per second together (default: 40 with --real)",
+    )
     parser.add_argument("--watch", action="store_true", help="show the run in the browser; it starts with the page")
     _cluster_options(parser)
     _real_options(parser)

@@ -16,7 +16,7 @@ from ha.cli import errors
 from ha.cli.console import show, show_summary
 from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
-from ha.cli.notes import digest_note, scaling_note
+from ha.cli.notes import digest_note, rate_note, scaling_note
 from ha.cli.topology_options import topology_options
 from ha.history.result import Verdict
 from ha.report.finding import finding
@@ -32,7 +32,7 @@ from ha.world.real.requirements import require_programs
 def run(arguments: argparse.Namespace) -> int:
     loaded = load_scenario(arguments.file, arguments.chaos)
     spec = _with_options(loaded, arguments)
-    for line in [*scaling_note(spec, loaded), *advice(spec)]:
+    for line in [*scaling_note(spec, loaded), *rate_note(spec, loaded), *advice(spec)]:
         print(f"ha: note: {line}", file=sys.stderr)
     first_seed = spec.seed if spec.seed is not None else randbelow(2**31)
     if arguments.repeat > 1:
@@ -52,7 +52,8 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scenario:
     """The scenario with the options of the command line. Raises SpecError and CommandError."""
-    spec = override(loaded.scenario, world=arguments.world, seed=arguments.seed, **topology_options(arguments))
+    options = {"world": arguments.world, "seed": arguments.seed, "max_rate_per_s": arguments.max_rate}
+    spec = override(loaded.scenario, **options, **topology_options(arguments))
     check_overridden(spec, loaded)
     if arguments.check_determinism and spec.world != "sim":
         raise CommandError("--check-determinism needs --world sim", errors.BAD_INPUT)

@@ -100,6 +100,6 @@ def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> R
 
 def _repeating_arguments(arguments: argparse.Namespace, seed: int) -> list[str]:
     """The arguments of ``ha run`` that repeat a run."""
-    options = {"--chaos": arguments.chaos, "--world": arguments.world}
+    options = {"--chaos": arguments.chaos, "--world": arguments.world, "--max-rate": arguments.max_rate}
     given = [word for option, value in options.items() if value is not None for word in (option, str(value))]
     return [arguments.file, *given, *topology_words(arguments), "--seed", str(seed)]

@@ -218,7 +218,7 @@ def _examine_load(
     if sign is None:
         return None, problems
     slower = "" if scenario.topology.timings_name == "upstream" else "--timings upstream, "
-    reason = f"The machine was too busy: {sign}. Use {slower}fewer clients, or a quieter machine."
+    reason = f"The machine was too busy: {sign}. Use {slower}a lower --max-rate, fewer clients, or a quieter machine."
     return reason, [reason, *problems] if distortion else problems
 
 

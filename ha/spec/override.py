@@ -18,6 +18,9 @@ from ha.spec.vocabulary import (
     WorldName,
 )
 
+REAL_RATE_PER_S_MAX = 40.0
+"""What two cores serve with three real API servers, also while one of them starts."""
+
 
 def override(
     spec: Scenario,
@@ -32,9 +35,14 @@ def override(
     control_plane: ControlPlaneEngine | None = None,
     real: bool = False,
     behaviour: Behaviour | None = None,
+    max_rate_per_s: float | None = None,
 ) -> Scenario:
     """Return the scenario with the given values. Other timings also scale the times of its experiment."""
     experiment = spec.experiment
+    if max_rate_per_s is None and real and not spec.topology.store_alone:
+        max_rate_per_s = REAL_RATE_PER_S_MAX
+    if max_rate_per_s is not None:
+        experiment = limit_rate(experiment, max_rate_per_s)
     timings = timings or ("upstream" if real else None)
     if timings is not None:
         experiment = scale_times(experiment, time_factor(nearest_preset(spec.topology.timings), timings))
@@ -103,6 +111,23 @@ def override_topology(
 def without_tls(topology: Topology) -> Topology:
     """Return the topology without TLS, so that measurements do not include its cost. A real API server needs it."""
     return override_topology(topology, insecure=topology.control_plane.engine == "embedded")
+
+
+def request_rate_per_s(experiment: Experiment) -> float:
+    """Return the sum of the rates of all clients. Closed loops have none."""
+    return sum(one.pace_per_s or 0.0 for one in experiment.workloads)
+
+
+def limit_rate(experiment: Experiment, max_rate_per_s: float) -> Experiment:
+    """Lower the rates of all workloads by one factor, so that their sum is at most `max_rate_per_s`."""
+    if request_rate_per_s(experiment) <= max_rate_per_s:
+        return experiment
+    factor = max_rate_per_s / request_rate_per_s(experiment)
+    workloads = [
+        one if one.pace_per_s is None else msgspec.structs.replace(one, rate_per_s=one.pace_per_s * factor)
+        for one in experiment.workloads
+    ]
+    return msgspec.structs.replace(experiment, workloads=workloads)
 
 
 def fit_timings(experiment: Experiment, topology: Topology) -> Experiment:

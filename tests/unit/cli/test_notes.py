@@ -3,7 +3,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from ha.cli.notes import digest_note, scaling_note
+from ha.cli.notes import digest_note, rate_note, scaling_note
 from ha.spec.load import load_scenario
 from ha.spec.override import override
 from tests.unit.spec.conftest import EXPERIMENT, SCENARIO
@@ -35,3 +35,11 @@ def test_another_digest_than_the_file_states_gets_a_note(tmp_path: Path, digest:
     path = tmp_path / "repro.yaml"
     path.write_text("# Found by ha fuzz\n# Digest of the trace: ab12\n" + SCENARIO)
     assert len(list(digest_note(path, SimpleNamespace(trace_digest=digest)))) == notes
+
+
+def test_a_lower_rate_gets_a_note_whose_advice_turns_it_off() -> None:
+    loaded = load_scenario("kill-etcd-leader")
+    [note] = rate_note(override(loaded.scenario, real=True), loaded)
+    assert "40 requests per second, not 120" in note
+    advised = override(loaded.scenario, real=True, max_rate_per_s=int(note.split()[-1]))
+    assert list(rate_note(advised, loaded)) == []

@@ -79,3 +79,22 @@ def test_the_timings_of_a_topology_can_be_overridden() -> None:
     shape = load_topology("stacked-3", timings="upstream")
     assert (shape.timings_name, shape.timings) == ("upstream", UPSTREAM)
     assert nearest_preset(shape.timings) == "upstream"
+
+
+@pytest.mark.parametrize(
+    ("options", "rates"),
+    [
+        ({}, [70, 50, None]),
+        ({"max_rate_per_s": 60}, [35, 25, None]),
+        ({"real": True}, [70 / 3, 50 / 3, None]),
+        ({"real": True, "max_rate_per_s": 500}, [70, 50, None]),
+    ],
+)
+def test_a_limit_lowers_all_rates_by_one_factor(options: dict, rates: list[float | None]) -> None:
+    spec = override(scenario("stacked-3", "kill-etcd-leader"), **options)
+    assert [one.rate_per_s for one in spec.experiment.workloads] == pytest.approx(rates)
+
+
+def test_the_real_etcd_alone_gets_the_whole_load() -> None:
+    spec = scenario("store-kill-leader")
+    assert override(spec, real=True).experiment.workloads == spec.experiment.workloads
