@@ -45,7 +45,7 @@ from ha.history.comparison import (
 )
 from ha.history.result import Result, Run, Window
 from ha.spec import ROLES, Expect, Experiment, Scenario, Topology, Workload, load
-from ha.spec.comparison import ComparedFailure, Comparison
+from ha.spec.comparison import ComparedFailure, Comparison, SettlingExperiment
 from ha.spec.override import override, scale_times
 from ha.system import NoLeaderSeenError, NotReadyError
 from ha.workload import NotSetUpError
@@ -193,10 +193,13 @@ def complete_rounds(result: ComparisonResult) -> ComparisonResult | None:
 
 
 def _minutes(steps: Sequence[_Step]) -> int:
-    """Estimate how long steps take in the real world. Most faults end before half of their limit."""
+    """Estimate how long steps take in the real world. A fault that ends early takes about half of its limit."""
     total_s = sum(
         _OVERHEAD_S[step.scenarios[0].topology.control_plane.engine]
-        + sum(one.experiment.duration_s for one in step.scenarios) / 2
+        + sum(
+            one.experiment.duration_s / (2 if isinstance(one.experiment, SettlingExperiment) else 1)
+            for one in step.scenarios
+        )
         for step in steps
     )
     return 1 + round(total_s / 60)

@@ -51,7 +51,6 @@ def _with_options(spec: object, arguments: argparse.Namespace) -> Comparison:
         topologies=shapes,
         world=world,
         rounds=arguments.rounds or (1 if arguments.quick else _REAL_ROUNDS if is_real else spec.rounds),
-        full_rounds=None if is_real else spec.full_rounds,
         failures=spec.failures[:_QUICK_FAILURES] if arguments.quick else spec.failures,
     )
     problems = Problems("")

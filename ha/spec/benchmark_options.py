@@ -18,16 +18,16 @@ from ha.spec.problems import Problem, Problems, SpecError, join_or
 
 _FIELDS = ("engine", "timings", "behaviour")
 """The options that are also fields of some measures."""
-_STORE_OPTIONS = ("engine", "network", "behaviour")
+_STORE_OPTIONS = ("engine", "network")
 _LIMITED: Mapping[MeasureName, tuple[str, tuple[str, ...]]] = {
     "checker": ("starts no cluster", ()),
-    "failover": ("compares our store with the real etcd, with the timeouts of each case", _STORE_OPTIONS),
+    "failover": ("compares our store with the real etcd, with the settings of each case", _STORE_OPTIONS),
     "fidelity": ("always compares the simulation with the real programs, with upstream timings and behaviour", ()),
     "load-balancer": ("always compares our load balancer with HAProxy, without a cluster", ("timings",)),
-    "mutants": ("searches for bugs of our components in the simulation", ("behaviour",)),
+    "mutants": ("searches for bugs of our components in the simulation", ()),
     "network": ("starts no cluster", ()),
     "simulation-speed": ("simulates our components, with the timings of each case", ("behaviour",)),
-    "store-throughput": ("always compares our store with the real etcd", (*_STORE_OPTIONS, "timings")),
+    "store-throughput": ("always compares our store with the real etcd", (*_STORE_OPTIONS, "behaviour", "timings")),
 }
 """The measures that do not take every option: the reason, and the options that they take."""
 

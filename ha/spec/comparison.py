@@ -15,7 +15,7 @@ from ha.spec.faults import FAULT_KINDS, INSTANT, is_crash
 from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
 from ha.spec.override import fit_timings, override_topology, scale_times, without_tls
 from ha.spec.problems import Problems, Report, report_duplicates
-from ha.spec.timings import Timings, frozen_restart_s, nearest_preset, time_factor
+from ha.spec.timings import UPSTREAM, Timings, frozen_restart_s, nearest_preset, time_factor
 from ha.spec.vocabulary import Behaviour, Engine, TimingsPreset, WorldName
 from ha.spec.workloads import WORKLOADS, check_workload_fields
 
@@ -35,8 +35,8 @@ _ROLLOUT_S = 1.0
 _BALANCER_INTERVALS = 10
 """Until kubeadm's load balancer removes a silent backend. Three checks must fail, each after an interval. One that is
 under way waits five intervals for its response, and the others wait one for a connection."""
-_WATCH_KEEPALIVES = 1.5
-"""client-go drops a silent connection after 30 s + 15 s, which is this many times the keepalive of the etcd client."""
+_WATCH_S = 45.0
+"""client-go drops a silent connection after 30 s + 15 s."""
 POD_GROUPS = ("rollout", "replacement")
 """The operation groups that need the controllers and the scheduler."""
 
@@ -135,7 +135,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Meta(description="As `--real`: Kubernetes, etcd, HAProxy and upstream timings. Default: as in each topology."),
     ] = None
     behaviour: Annotated[
-        Behaviour | None, Meta(description="How the embedded programs react. Default: that of each topology.")
+        Behaviour | None, Meta(description="How the cluster reacts to failures. Default: that of each topology.")
     ] = None
 
     uses_tls: ClassVar[bool] = True
@@ -198,7 +198,9 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     @property
     def first_short_round(self) -> int:
-        """The index of the first short round, or `rounds` if there is none."""
+        """The index of the first short round, or `rounds` if there is none. A real control plane has none."""
+        if any(shape.control_plane.engine == "kubernetes" for shape in self.shapes):
+            return self.rounds
         return min(self.rounds, self.full_rounds or self.rounds)
 
     def obstacle(self, shape: Topology, failure: ComparedFailure) -> str | None:
@@ -236,7 +238,7 @@ def takeover_s(topology: Topology, group: str, faults: Sequence[Fault] = (), *, 
     timings, api_s = topology.timings, _api_s(topology, faults)
     if group in ("write", "read", "cached-read"):
         return api_s
-    watch_s = 0.0 if topology.is_hardened else _WATCH_KEEPALIVES * timings.etcd_keepalive
+    watch_s = 0.0 if topology.is_hardened else _WATCH_S * time_factor("upstream", nearest_preset(timings))
     eviction_s = timings.node_monitor_grace + timings.node_monitor_period + timings.pod_eviction_toleration
     return _controllers_s(topology, max(api_s, watch_s)) + (eviction_s if pods_lost else 0.0)
 
@@ -244,6 +246,10 @@ def takeover_s(topology: Topology, group: str, faults: Sequence[Fault] = (), *, 
 def _api_s(topology: Topology, faults: Sequence[Fault]) -> float:
     """The load balancer and the etcd clients detect a failure at the same time, so the slower one counts."""
     timings = topology.timings
+    if topology.control_plane.engine == "kubernetes":  # its keepalive has no flag
+        timings = msgspec.structs.replace(
+            timings, etcd_keepalive=UPSTREAM.etcd_keepalive, etcd_keepalive_timeout=UPSTREAM.etcd_keepalive_timeout
+        )
     if topology.is_hardened and topology.control_plane.engine == "embedded":
         detection_s = timings.load_balancer_check + timings.store_request_timeout
     else:

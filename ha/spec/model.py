@@ -125,7 +125,8 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         Behaviour,
         Meta(
             description="How the cluster reacts to failures. upstream: as Kubernetes, etcd and kubeadm's load balancer "
-            "do. hardened: sooner, to show what that would gain. Of the real programs, it changes only HAProxy."
+            "do. hardened: sooner, to show what that would gain. With real programs, it tunes HAProxy and removes "
+            "the probes."
         ),
     ] = "upstream"
     security: Annotated[

@@ -34,6 +34,24 @@ def test_other_measures_refuse_real(name: str) -> None:
         load_benchmark(name, real=True)
 
 
+@pytest.mark.parametrize("name", ["failover", "mutants"])
+def test_measures_that_choose_the_behaviour_refuse_another(name: str) -> None:
+    with pytest.raises(SpecError, match="--behaviour: does not apply, because the measure"):
+        load_benchmark(name, behaviour="upstream")
+
+
+def test_a_real_control_plane_has_only_full_rounds() -> None:
+    spec = load_benchmark("stacked-or-external", real=True)
+    assert spec.first_short_round == spec.rounds > spec.full_rounds
+
+
+def test_fast_timings_wait_for_the_real_keepalive() -> None:
+    """Otherwise a frozen follower would seem to need a repair."""
+    spec = load_benchmark("stacked-or-external", real=True, timings="fast")
+    [freeze] = [one for one in spec.failures if one.experiment == "freeze-follower"]
+    assert spec.scenario(spec.shapes[1], freeze).experiment.settling.writes_s_max > 40
+
+
 def test_an_option_overrides_the_programs_of_a_comparison() -> None:
     spec = load_benchmark("frozen-member", load_balancer="embedded")
     assert isinstance(spec, Comparison)
