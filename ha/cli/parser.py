@@ -324,8 +324,8 @@ def _bench(commands: _Commands[argparse.ArgumentParser]) -> None:
     parser = commands.add_parser(
         "bench",
         help="measure against a reference",
-        description="Measure in rounds, alternating with the reference, and write a report. Exit code: 0 every target "
-        "is met, 1 one is missed, 2 bad input, 3 it could not be measured.",
+        description="Measure in rounds, alternating with the reference, and write a report. Exit code: 0 no target "
+        "is missed, 1 one is missed, 2 bad input, 3 it could not be measured.",
     )
     parser.add_argument("file", help="a benchmark: a file or a catalogue name (see ha list benchmarks)")
     _cluster_options(parser)

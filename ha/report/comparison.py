@@ -60,10 +60,10 @@ def is_real(result: ComparisonResult) -> bool:
 
 
 def model_note(result: ComparisonResult) -> str:
-    """A warning if the figures are from quicker reactions than those of the real programs. Otherwise empty."""
-    if is_real(result) or result.behaviour != "hardened":
+    """A warning if the figures are from quicker reactions than kubeadm's defaults. Otherwise empty."""
+    if result.behaviour != "hardened":
         return ""
-    return "These figures are for `behaviour: hardened`. The real programs react later, and fail more writes."
+    return "These figures are for `behaviour: hardened`. With kubeadm's defaults, more writes fail."
 
 
 def advice(result: ComparisonResult) -> list[str]:

@@ -22,13 +22,12 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     """One for each run with a result."""
     lengths_s: list[float]
     """The lengths of the outages that ended. If none did, the observed lengths of all."""
-    group: str = "write"
 
     @classmethod
     def of(cls, found: Sequence[FailureRun], group: str) -> Cell:
         every = [run.outages[group] for run in found if group in run.outages]
         ended = [run.outages[group] for run in found if group in run.ended_outages]
-        return cls(outages=every, lengths_s=[outage.longest_s for outage in ended or every], group=group)
+        return cls(outages=every, lengths_s=[outage.longest_s for outage in ended or every])
 
     @property
     def median_s(self) -> float:

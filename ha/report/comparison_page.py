@@ -55,6 +55,7 @@ from ha.report.markup import (
     page,
     section,
 )
+from ha.spec.override import REAL_RATE_PER_S_MAX
 from ha.spec.timings import PRESETS
 
 _COLUMNS = (
@@ -369,7 +370,8 @@ def _command(result: ComparisonResult, row: ComparedRow, topology: ComparedTopol
         "--chaos": row.experiments[topology.name],
         "--engine": result.engine,
         "--load-balancer": "haproxy" if "haproxy" in result.versions else None,
-        "--control-plane": "kubernetes" if "kubernetes" in result.versions else None,
+        "--control-plane": "kubernetes" if is_real(result) else None,
+        "--max-rate": f"{REAL_RATE_PER_S_MAX:g}" if is_real(result) else None,
         "--timings": result.timings if result.timings in PRESETS else None,
         "--behaviour": "hardened" if result.behaviour == "hardened" else None,
         "--world": "sim" if result.world == "sim" else None,
