@@ -38,6 +38,8 @@ LIMIT_S = 30.0
 """For members and caches to catch up: much longer than any timeout that is involved."""
 _DISAGREEMENT_S = 3.0
 """For members at the same revision to agree."""
+_DISAGREEMENTS = 3
+"""The real etcd reads its revision after it has computed a hash, so one sample can differ because of a write."""
 _PERIOD_FIRST_S = 0.1
 _PERIOD_MAX_S = 1.0
 _TIMEOUT_S = 5.0
@@ -90,8 +92,10 @@ class Inspection:
     async def _members(self) -> None:
         view = View(self._host, self._plan)
         hashes_newest = not self._plan.store.hashes_old_revisions
+        disagreements = 0
 
         async def sample() -> _Sample:
+            nonlocal disagreements
             statuses = await view.statuses()
             revision = max((status.revision for status in statuses.values() if status), default=0)
             found = await view.hashes(revision)
@@ -108,8 +112,10 @@ class Inspection:
             ]
             if None in {event.hash for event in events} or len({event.revision for event in events}) > 1:
                 return LIMIT_S, [*events]
-            is_one = len({(event.hash, event.compact_revision) for event in events}) == 1
-            return 0.0 if is_one else _DISAGREEMENT_S, [*events]
+            if len({(event.hash, event.compact_revision) for event in events}) == 1:
+                return 0.0, [*events]
+            disagreements += 1
+            return _DISAGREEMENT_S if disagreements >= _DISAGREEMENTS else LIMIT_S, [*events]
 
         await self._until(sample)
         for member, digests in (await view.digests()).items():
