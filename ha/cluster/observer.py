@@ -221,10 +221,13 @@ class Observer:
             await api.reset()
 
     async def _wait_readiness(self, node: str, client: Client, *, ready: bool) -> None:
+        engine = self._plan.control_plane
         while self._ready.get(node) != ready:
             if node in self._ready:
                 await self.pause()
-            is_ready = await is_api_server_ready(client, timeout_s=_TIMEOUT_S)
+                if engine.readyz_period_s_min > self._poll_s:
+                    await trio.sleep(engine.readyz_period_s_min - self._poll_s)
+            is_ready = await is_api_server_ready(client, timeout_s=engine.readyz_timeout_s)
             if is_ready != self._ready.get(node):
                 self._ready[node] = is_ready
                 self._emit(ReadyChange(at_s=self._now_s(), node=node, ready=is_ready))

@@ -27,6 +27,9 @@ class ControlPlane(Engine["Plan"]):
         "kube-scheduler": "ha.controlplane.scheduler:serve",
     }
     ready_limit_s = 60.0
+    readyz_timeout_s = 0.25
+    """An API server that takes longer for /readyz counts as unready."""
+    readyz_period_s_min = 0.0
     restricts_node_labels = False
     """Whether a kubelet may not give its Node the labels of a control plane."""
 

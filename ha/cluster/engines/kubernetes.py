@@ -34,6 +34,8 @@ _KUBECONFIG = "kubeconfig"
 class Kubernetes(ControlPlane):
     programs: Mapping[str, str] = {"kubernetes-binary": "ha.controlplane.upstream:serve"}
     ready_limit_s = 180.0
+    readyz_timeout_s = 1.0  # on two cores, a healthy server often takes more than 0.25 s
+    readyz_period_s_min = 0.25  # its /readyz costs as much as a request
     restricts_node_labels = True
 
     def launch(self, plan: Plan, node: str) -> list[Launch]:
