@@ -18,7 +18,7 @@ from ha.spec.expect import Bound
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
 from ha.spec.targets import NODE_NAME, SELECTORS, Targets, count_taken, is_fixed
-from ha.spec.timings import Timings
+from ha.spec.timings import Timings, nearest_preset
 from ha.spec.vocabulary import CLIENTS, Phase, SafetyChecker
 from ha.spec.workloads import WORKLOADS, check_measurable, check_workload_fields
 
@@ -421,6 +421,10 @@ def advice(scenario: Scenario) -> list[str]:
     has_paths = any("/" in name or name.endswith((".yaml", ".yml")) for name in spec.topologies)  # maybe to this one
     if topology.name not in spec.topologies and not has_paths:
         notes.append(f"{spec.name} makes its claim for {', '.join(spec.topologies)}, not for {topology.name}")
+    if (claimed := spec.expect.conviction) is not None and claimed.engine != topology.etcd.engine:
+        notes.append(f"{spec.name} expects a violation of {claimed.engine}; {topology.etcd.engine} must have none")
+    if topology.control_plane.engine == "kubernetes" and nearest_preset(topology.timings) == "fast":
+        notes.append("a real API server starts no sooner with fast timings, and drops a silent member no sooner")
     for i, fault in enumerate(spec.faults):
         if (lost := wiped_majority(topology, fault)) is not None:
             notes.append(f"faults[{i}] {lost}")

@@ -3,6 +3,7 @@ import pytest
 from ha.spec import Bound, Experiment
 from ha.spec.load import load, load_topology, scenario
 from ha.spec.override import override
+from ha.spec.rules import advice
 from ha.spec.timings import FAST, UPSTREAM, nearest_preset
 from ha.spec.write import dump
 from tests.unit.spec.conftest import EXPERIMENT, SCENARIO, TOPOLOGY
@@ -98,3 +99,11 @@ def test_a_limit_lowers_all_rates_by_one_factor(options: dict, rates: list[float
 def test_the_real_etcd_alone_gets_the_whole_load() -> None:
     spec = scenario("store-kill-leader")
     assert override(spec, real=True).experiment.workloads == spec.experiment.workloads
+
+
+def test_real_programs_get_notes_on_claims_that_do_not_carry_over() -> None:
+    [engine] = advice(override(scenario("stock-pysyncobj-loses-writes"), real=True))
+    assert "a violation of pysyncobj-stock; etcd must have none" in engine
+    [timings] = advice(override(scenario("stacked-3"), real=True, timings="fast"))
+    assert "fast timings" in timings
+    assert advice(override(scenario("stacked-3"), real=True)) == []
