@@ -4,8 +4,8 @@ name: stacked-or-external
 question: What does each failure cost the users of a cluster, with stacked and with external etcd?
 measure: comparison
 of: [stacked-3, external-3]
-rounds: 1
-full_rounds: 1
+rounds: 3
+full_rounds: 3
 hold: until-settled
 failures:
 - {title: Lose one control plane, experiment: kill-control-plane}
