@@ -49,19 +49,20 @@ MEMBERS = {
 OTHERS = {
     "nodes": "[{role: control-plane, count: 2}, {role: etcd}]",
     "load_balancer": "haproxy",
-    "duration": "15s",
+    "duration": "17s",
     "workloads": "[{type: register, clients: 4, rate: 80}]",
     "faults": """
-    - {fault: partition, target: control-plane-1, from: load-balancer, at: 1s, for: 2s}
-    - {fault: delay, latency: 20ms, target: load-balancer, from: control-plane, at: 4s, for: 1s}
-    - {fault: bandwidth, bytes_per_s: 100000, target: load-balancer, from: control-plane, at: 5s, for: 1s}
-    - {fault: refuse, target: control-plane-2, from: load-balancer, at: 6500ms, for: 2s}
-    - {fault: reset, target: load-balancer, from: control-plane, at: 7s}  # only new connections are refused
-    - {fault: partition, target: etcd-1, from: control-plane, at: 9s, for: 1s}
-    - {fault: delay, latency: 20ms, target: etcd-1, from: control-plane, at: 10500ms, for: 1s}
-    - {fault: bandwidth, bytes_per_s: 100000, target: etcd-1, from: control-plane, at: 12s, for: 1s}
-    - {fault: refuse, target: etcd-1, from: control-plane, at: 13500ms, for: 1s}
-    - {fault: reset, target: etcd-1, from: control-plane, at: 13600ms}
+    # HAProxy needs up to 3 s for three failed checks.
+    - {fault: partition, target: control-plane-1, from: load-balancer, at: 1s, for: 4s}
+    - {fault: delay, latency: 20ms, target: load-balancer, from: control-plane, at: 6s, for: 1s}
+    - {fault: bandwidth, bytes_per_s: 100000, target: load-balancer, from: control-plane, at: 7s, for: 1s}
+    - {fault: refuse, target: control-plane-2, from: load-balancer, at: 8.5s, for: 2s}
+    - {fault: reset, target: load-balancer, from: control-plane, at: 9s}  # only new connections are refused
+    - {fault: partition, target: etcd-1, from: control-plane, at: 11s, for: 1s}
+    - {fault: delay, latency: 20ms, target: etcd-1, from: control-plane, at: 12.5s, for: 1s}
+    - {fault: bandwidth, bytes_per_s: 100000, target: etcd-1, from: control-plane, at: 14s, for: 1s}
+    - {fault: refuse, target: etcd-1, from: control-plane, at: 15.5s, for: 1s}
+    - {fault: reset, target: etcd-1, from: control-plane, at: 15.6s}
 """,
 }
 
