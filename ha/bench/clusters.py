@@ -101,10 +101,23 @@ async def running_cluster(
             yield RunningCluster(world, cluster.plan, cluster, host, cluster.view(host), trio.current_time() - begun_s)
 
 
+def run_in_trio(main: Callable[..., Awaitable[T]], *arguments: object) -> T:
+    """Run a function in trio. Ctrl-C raises KeyboardInterrupt, even if a cleanup then fails.
+
+    It is raised only where `main` waits. At any other place it would leave a task in the middle of a change.
+    """
+    try:
+        with unwrapped_errors():
+            return trio.run(main, *arguments, restrict_keyboard_interrupt_to_checkpoints=True)
+    except BaseExceptionGroup as group:
+        if group.subgroup(KeyboardInterrupt) is None:
+            raise
+        raise KeyboardInterrupt from group
+
+
 def run_steps(main: Callable[..., Awaitable[T]], *arguments: object) -> T:
     """Run a measurement in trio. Raises CannotMeasureError if the cluster does not serve it."""
     try:
-        with unwrapped_errors():
-            return trio.run(main, *arguments)
+        return run_in_trio(main, *arguments)
     except (NotReadyError, NoLeaderSeenError, NotAttestedError, HttpError, ApiError, EtcdError) as error:
         raise CannotMeasureError(str(error)) from error

@@ -26,6 +26,7 @@ import trio
 from numpy.typing import NDArray
 
 from ha.bench import machine_pairs, outages, reliability, short_rounds
+from ha.bench.clusters import run_in_trio
 from ha.bench.measure import CannotMeasureError, Listener, Session, rotated
 from ha.bench.pool import process_pool
 from ha.cluster.system import KUBERNETES
@@ -298,12 +299,12 @@ def _run_short(step: _Step, directory: Path) -> _Figures:
     if not step.scenarios:
         return _Figures()
     scenarios = rotated(step.scenarios, step.rounds[0])
-    return _Figures(runs=trio.run(short_rounds.run_real, scenarios, step.rounds[0], directory))
+    return _Figures(runs=run_in_trio(short_rounds.run_real, scenarios, step.rounds[0], directory))
 
 
 def _run_full(step: _Step, directory: Path, keep: Callable[[Run, Path], None], repeat: str) -> _Figures:
     (scenario,) = step.scenarios
-    run, stalls = trio.run(_run_watched, scenario, step.seed, directory, repeat)
+    run, stalls = run_in_trio(_run_watched, scenario, step.seed, directory, repeat)
     keep(run, directory)
     if not scenario.experiment.faults:
         return _Figures(undisturbed=[_undisturbed(step, run.result)])

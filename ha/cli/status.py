@@ -240,7 +240,7 @@ def _watch(clusters: Sequence[LocalCluster]) -> None:
                 await trio.sleep(_WATCH_PERIOD_S)
 
     try:
-        trio.run(refresh)
+        trio.run(refresh, restrict_keyboard_interrupt_to_checkpoints=True)
     except (KeyboardInterrupt, BaseExceptionGroup) as error:
         if not is_interrupt(error):
             raise
