@@ -13,7 +13,7 @@ from ha.spec.benchmarks import TIMINGS, Benchmark, below
 from ha.spec.expect import Expect
 from ha.spec.faults import FAULT_KINDS, INSTANT, is_crash
 from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
-from ha.spec.override import fit_timings, override_topology, scale_times, without_tls
+from ha.spec.override import fit_timings, override_topology, scale_rates, scale_times, without_tls
 from ha.spec.problems import Problems, Report, report_duplicates
 from ha.spec.timings import UPSTREAM, Timings, frozen_restart_s, nearest_preset, time_factor
 from ha.spec.vocabulary import Behaviour, Engine, TimingsPreset, WorldName
@@ -172,17 +172,13 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         rate_factor = _RATE_FACTORS[nearest_preset(shape.timings)]
         if self.world == "sim":
             rate_factor = min(rate_factor, _SIMULATED_RATE_FACTOR_MAX)
-        workloads = [
-            msgspec.structs.replace(one, rate_per_s=None if one.pace_per_s is None else one.pace_per_s * rate_factor)
-            for one in self.workloads
-        ]
         fitted = fit_timings(experiment, shape)
         settles = self.hold == "until-settled" and _can_settle(fitted)
         fault_s_min = _MARGIN * _controllers_s(shape, _api_s(shape, fitted.faults))
         paced = fitted if settles else _paced(fitted, self.pace, fault_s_min)
         compared = msgspec.structs.replace(
             _begin_faults_at(paced, _WARM_UP_S[nearest_preset(shape.timings), self.world]),
-            workloads=workloads,
+            workloads=scale_rates(self.workloads, rate_factor),
             observe_s=_OBSERVE_S * slower,
             expect=Expect(),
             liveness=None,

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
 from ha.spec.control_plane import ControlPlane
 from ha.spec.expect import Bound, OperationBounds
-from ha.spec.model import Experiment, Fault, Scenario, Topology
+from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
 from ha.spec.timings import PRESETS, nearest_preset, time_factor
 from ha.spec.vocabulary import (
     Behaviour,
@@ -123,11 +125,15 @@ def limit_rate(experiment: Experiment, max_rate_per_s: float) -> Experiment:
     if request_rate_per_s(experiment) <= max_rate_per_s:
         return experiment
     factor = max_rate_per_s / request_rate_per_s(experiment)
-    workloads = [
+    return msgspec.structs.replace(experiment, workloads=scale_rates(experiment.workloads, factor))
+
+
+def scale_rates(workloads: Sequence[Workload], factor: float) -> list[Workload]:
+    """Multiply all rates. Closed loops stay as they are."""
+    return [
         one if one.pace_per_s is None else msgspec.structs.replace(one, rate_per_s=one.pace_per_s * factor)
-        for one in experiment.workloads
+        for one in workloads
     ]
-    return msgspec.structs.replace(experiment, workloads=workloads)
 
 
 def fit_timings(experiment: Experiment, topology: Topology) -> Experiment:
