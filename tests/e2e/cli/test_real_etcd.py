@@ -124,8 +124,9 @@ def test_sigkill_of_the_supervisor_leaves_no_etcd(tmp_path: Path) -> None:
     file.write_text(f"apiVersion: ha/v1\nkind: Topology\nname: mine\nnodes: [{{role: etcd, count: 3}}]\n{etcd}\n")
     directory = tmp_path / "run"
     logs = [directory / "logs" / f"etcd-{i}" / "etcd.log" for i in (1, 2, 3)]
+    ready = "ready to serve client requests"
     with started("run", file, "--out", directory) as run:
-        wait_until(lambda: all(log.exists() and "ready to serve client" in log.read_text() for log in logs), run)
+        wait_until(lambda: all(log.exists() and ready in log.read_text() for log in logs), run)
         assert len(processes_of(directory)) > 6
         run.send_signal(signal.SIGKILL)
     assert wait_gone(directory, within_s=2) == []
