@@ -1,0 +1,67 @@
+"""Every command and option of ``ha``.
+
+This package imports only what the choices need, so that ``--help`` and completion are quick.
+"""
+
+from __future__ import annotations
+
+import argparse
+
+import ha
+from ha.cli.parser import clusters, files, runs
+from ha.cli.parser.clusters import add_fault_arguments
+from ha.cli.parser.files import CHECK_BUDGET
+from ha.cli.parser.options import add_json
+
+__all__ = ["CHECK_BUDGET", "add_fault_arguments", "parser"]
+
+_EXAMPLES = """\
+examples:
+  ha run stacked-3                               kill the etcd leader's node
+  ha run external-3 --chaos kill-control-plane   another topology and failure
+  ha compare stacked-3 external-3                what each failure costs
+  ha up stacked-3; ha status; ha down            a cluster for kubectl
+  ha chaos pause etcd-leader --for 5s            inject a fault into it
+  ha fuzz stacked-3 --budget 60s                 search for bugs
+  ha check history.jsonl                         check a recorded history
+"""
+_COMMANDS = (
+    runs.add_run,
+    runs.add_compare,
+    files.add_list,
+    runs.add_report,
+    clusters.add_up,
+    clusters.add_status,
+    clusters.add_top,
+    clusters.add_down,
+    clusters.add_chaos,
+    runs.add_fuzz,
+    runs.add_replay,
+    files.add_check,
+    runs.add_bench,
+    files.add_validate,
+    files.add_schema,
+    files.add_install,
+)
+"""They add their parsers in the order of the help."""
+
+
+def parser() -> argparse.ArgumentParser:
+    """The parser. Its result has the name of the command in `command`."""
+    root = argparse.ArgumentParser(
+        prog="ha",
+        description=ha.__doc__,
+        epilog=_EXAMPLES,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    root.add_argument("--version", action="version", version=f"ha {ha.__version__}")
+    commands = root.add_subparsers(title="commands", required=True, metavar="COMMAND", dest="command")
+    for add in _COMMANDS:
+        add(commands)
+    doctor = commands.add_parser("doctor", help="check whether this machine can run clusters")
+    doctor.description = "Check the machine, its load and the optional programs. Exit code: 0 clusters can run, 1 not."
+    add_json(doctor)
+    completion = commands.add_parser("completion", help="print the completion script of a shell")
+    completion.description = "Print a completion script. For bash: source <(ha completion bash)"
+    completion.add_argument("shell", choices=("bash", "zsh", "fish"), help="the shell")
+    return root

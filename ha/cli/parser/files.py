@@ -1,0 +1,111 @@
+"""The commands that read, write or download files, and start no cluster."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from pathlib import Path
+
+from ha.cli.parser.options import (
+    Commands,
+    add_json,
+    one_of,
+    positive,
+)
+from ha.spec.engines import PROGRAMS
+
+CHECK_BUDGET = 2_000_000
+
+
+def add_list(commands: Commands) -> None:
+    parser = commands.add_parser("list", help="list topologies, experiments, benchmarks and faults")
+    parser.description = "List the files of the catalogue, which every command takes by name, and the faults."
+    kinds = ("topologies", "experiments", "benchmarks", "faults")
+    parser.add_argument("kind", nargs="?", choices=kinds, help="one kind (default: all)")
+    add_json(parser)
+
+
+def add_check(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "check",
+        help="check a recorded history for linearizability",
+        description="Check histories recorded by ha, Jepsen, Knossos, Maelstrom, Porcupine, etcd's robustness tests or "
+        "your own program. Exit code: 0 all are linearizable, 1 one is not, 2 bad input, 3 one is undecided.",
+    )
+    parser.add_argument("files", nargs="+", type=Path, metavar="FILE", help="a history")
+    parser.add_argument(
+        "--format",
+        metavar="NAME",
+        help="ha, jepsen, jepsen-independent, jepsen-single, kv or etcd (default: detected from the content)",
+    )
+    parser.add_argument("--initial", metavar="VALUE", help="the first value of every key (default: keys are absent)")
+    parser.add_argument(
+        "--revisions",
+        choices=("shared", "per-key", "ignore"),
+        default="shared",
+        help="one counter for all keys, one for each key, or check values only (default: shared)",
+    )
+    parser.add_argument(
+        "--deletes",
+        choices=("existing", "any"),
+        default="existing",
+        help="the keys for which a delete succeeds (default: existing)",
+    )
+    parser.add_argument(
+        "--budget",
+        type=positive,
+        default=CHECK_BUDGET,
+        metavar="N",
+        help=f"configurations to search before giving up (default: {CHECK_BUDGET:,})",
+    )
+    parser.add_argument(
+        "--svg",
+        "--out",
+        type=Path,
+        metavar="PATH",
+        help="where to draw counterexamples: a file, or a directory for several histories "
+        "(default: counterexample-NAME.svg for one history, none for several)",
+    )
+    add_json(parser)
+
+
+def add_validate(commands: Commands) -> None:
+    parser = commands.add_parser("validate", help="check files without running them")
+    parser.description = "Report every problem of the files and of what they refer to. Exit code: 0 all valid, 2 not."
+    parser.add_argument("files", nargs="+", metavar="FILE", help="a file or a catalogue name")
+    add_json(parser)
+
+
+def add_schema(commands: Commands) -> None:
+    parser = commands.add_parser("schema", help="print the JSON Schema of the files, for editors")
+    parser.description = "Print the JSON Schema (2020-12). Rules between fields are checked by 'ha validate' only."
+    kinds = ("Topology", "Experiment", "Scenario", "Benchmark")
+    parser.add_argument("kind", nargs="?", choices=kinds, help="one kind of file (default: all)")
+
+
+def add_install(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "install",
+        help="download the real Kubernetes, etcd, HAProxy, kubectl or helm",
+        description="Download programs into your cache, without root. kubernetes includes kubectl, and adds etcd and "
+        "HAProxy if this machine has none. Exit code: 0 installed, 2 bad input, 3 the installation failed.",
+    )
+    parser.add_argument(
+        "programs",
+        nargs="+",
+        type=_program,
+        metavar="NAME[=VERSION]",
+        help=f"{', '.join(PROGRAMS)}; a version is 1.34 or 1.34.3 (default: one that is installed, or the newest)",
+    )
+    parser.add_argument(
+        "--channel", metavar="URL", help="a mirror of conda-forge (default: $HA_CONDA_CHANNEL, or conda-forge itself)"
+    )
+    add_json(parser)
+
+
+def _program(text: str) -> tuple[str, str | None]:
+    name, equals, version = text.partition("=")
+    one_of("program", name, tuple(PROGRAMS))
+    if equals and not re.fullmatch(r"v?[0-9]+(\.[0-9]+)*", version):
+        raise argparse.ArgumentTypeError(f"{version!r} is not a version such as 1.34 or 1.34.3")
+    return name, version or None

@@ -1,0 +1,161 @@
+"""The commands that run experiments: run, compare, report, fuzz, replay and bench."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import get_args
+
+from ha.cli.parser.options import (
+    Commands,
+    add_cluster_options,
+    add_insecure,
+    add_json,
+    add_real_options,
+    duration,
+    one_of,
+    positive,
+    seed,
+)
+from ha.spec.vocabulary import (
+    Behaviour,
+    Engine,
+    MutantName,
+    WorldName,
+)
+
+
+def add_run(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "run",
+        help="start a cluster, inject faults, and check what happened",
+        description="Build the cluster of a topology, start clients, inject the faults of an experiment, check the "
+        "recorded history, and write a report. Exit code: 0 passed, 1 failed, 2 bad input, 3 inconclusive.",
+    )
+    parser.add_argument("file", help="a topology, experiment or scenario: a file or a catalogue name (see ha list)")
+    parser.add_argument(
+        "--chaos",
+        metavar="FILE",
+        help="the experiment (default: the scenario's; for a topology, kill-etcd-leader, or cold-restart with fewer "
+        "than three etcd members; for etcd alone, store-kill-leader or store-cold-restart)",
+    )
+    parser.add_argument(
+        "--world",
+        choices=get_args(WorldName),
+        help="real: OS processes; sim: the same components in virtual time (default: the scenario's, or real)",
+    )
+    parser.add_argument("--seed", type=seed, help="the source of every random choice (default: a new one)")
+    parser.add_argument("--repeat", type=positive, default=1, metavar="N", help="run N times with successive seeds")
+    parser.add_argument(
+        "--max-rate",
+        type=positive,
+        metavar="N",
+        help="lower the rates of all workloads to N requests per second together (default: 40 with --real)",
+    )
+    parser.add_argument("--watch", action="store_true", help="show the run in the browser; it starts with the page")
+    add_cluster_options(parser)
+    add_real_options(parser)
+    add_insecure(parser)
+    parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
+    parser.add_argument(
+        "--check-determinism",
+        action="store_true",
+        help="simulate twice, the second time in another process, and compare; exit code 3 if they differ",
+    )
+    parser.add_argument("-v", "--verbose", action="store_true", help="list every check, latency and fault")
+    add_json(parser)
+
+
+def add_compare(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "compare",
+        help="compare the outages of several topologies",
+        description="Inject the same failures into each topology, and compare how long clients have to wait. Runs "
+        "the benchmark stacked-or-external with these topologies. Writes report.html, comparison.json and "
+        "comparison.csv. Exit code: 0 finished, 1 a run violated an invariant, 2 bad input, 3 no result.",
+    )
+    parser.add_argument("topologies", nargs="+", metavar="TOPOLOGY", help="a file or a catalogue name (see ha list)")
+    parser.add_argument(
+        "--rounds", type=positive, metavar="N", help="how often to inject each failure (default: 11; 3 with --real)"
+    )
+    parser.add_argument("--quick", action="store_true", help="one round of the four most important failures")
+    parser.add_argument("--world", choices=get_args(WorldName), help="sim: in virtual time (default: real)")
+    add_cluster_options(parser)
+    add_real_options(parser)
+    parser.add_argument("--jobs", type=positive, metavar="N", help="processes for simulations (default: one per core)")
+    parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
+    add_json(parser)
+
+
+def add_report(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "report",
+        help="show a finished run again",
+        description="Read a run directory, write its reports again, and print the summary. Exit code: that of the run.",
+    )
+    parser.add_argument("directory", type=Path, nargs="?", metavar="DIR", help="default: the newest run in runs/")
+    parser.add_argument("-v", "--verbose", action="store_true", help="list every check, latency and fault")
+    add_json(parser)
+
+
+def add_fuzz(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "fuzz",
+        help="search for faults that break the cluster",
+        description="Simulate random clusters, clients and faults. Each seed grows a tree of short cases. "
+        "The first failure ends the search: it is shrunk and written to a file that repeats it (ha run FILE). Exit "
+        "code: 0 nothing found, 1 a failure, 2 bad input, 3 inconclusive.",
+    )
+    parser.add_argument("topology", help="the largest cluster to simulate: a file or a catalogue name")
+    parser.add_argument("--budget", type=duration, metavar="60s", help="time to search (default: 60s without --seeds)")
+    parser.add_argument("--seeds", type=positive, metavar="N", help="number of seeds (default: no limit)")
+    parser.add_argument("--seed", type=seed, metavar="FIRST", help="the first seed (default: a new one)")
+    parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
+    workers = parser.add_mutually_exclusive_group()
+    workers.add_argument("--jobs", type=positive, metavar="N", help="processes (default: one per core)")
+    workers.add_argument("--cluster", metavar="ADDRESS", help="distribute the seeds with this Dask scheduler")
+    parser.add_argument("--mutant", type=_mutant, metavar="NAME", help="plant a known bug, to test the checkers")
+    parser.add_argument(
+        "--engine", choices=get_args(Engine), help="what implements the store (default: the topology's)"
+    )
+    parser.add_argument(
+        "--behaviour",
+        choices=get_args(Behaviour),
+        help="search only this one (default: the one that the topology sets; else both, or hardened with --mutant)",
+    )
+    parser.add_argument(
+        "--out", type=Path, metavar="FILE", help="where to write the failure (default: repro-SEED.yaml)"
+    )
+    add_json(parser)
+
+
+def add_replay(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "replay",
+        help="simulate a scenario up to a given time, and inspect the cluster",
+        description="Simulate a scenario up to a given time. Show the state of every component and the logs of the "
+        "etcd members side by side. Then read commands: step, logs, raft, kubectl, what-if, continue, quit. "
+        "They do not change the run. Exit code after continue: 0 passed, 1 failed, 2 bad input, 3 inconclusive.",
+    )
+    parser.add_argument("file", help="a scenario, such as one that ha fuzz wrote, a topology or an experiment")
+    parser.add_argument("--until", type=duration, required=True, metavar="9.3s", help="virtual time at which to stop")
+    parser.add_argument("--chaos", metavar="FILE", help="the experiment (default: as with ha run)")
+    parser.add_argument("--seed", type=seed, help="the seed of the run (default: the scenario's, or a new one)")
+
+
+def add_bench(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "bench",
+        help="measure against a reference",
+        description="Measure in rounds, alternating with the reference, and write a report. Exit code: 0 no target "
+        "is missed, 1 one is missed, 2 bad input, 3 it could not be measured.",
+    )
+    parser.add_argument("file", help="a benchmark: a file or a catalogue name (see ha list benchmarks)")
+    add_cluster_options(parser)
+    add_real_options(parser)
+    parser.add_argument("--jobs", type=positive, metavar="N", help="processes, where a measure uses several")
+    parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
+    add_json(parser)
+
+
+def _mutant(text: str) -> str:
+    return one_of("mutant", text, get_args(MutantName))
