@@ -11,6 +11,7 @@ from typing import Annotated, Literal, TypeAlias
 
 import msgspec
 
+from ha.history.lists import Step
 from ha.history.store import StoreCall
 
 __all__ = [
@@ -59,7 +60,8 @@ OperationType: TypeAlias = Literal[
 ]
 """read: a linearizable get. write: an unconditional update. cas: an update with a resourceVersion.
 
-On the store itself, a read need not be linearizable. txn, compact and lease (grant, renew, revoke) exist only there.
+On the store itself, a read need not be linearizable. compact and lease (grant, renew, revoke) exist only there.
+txn: a transaction of the store, or one on lists.
 
 cached-read: a get that an API server may answer from its cache. service: a request to a Service. rollout: a new
 Deployment gets its Pods. replacement: a lost Pod is replaced.
@@ -95,6 +97,11 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     error: str | None = None
     store: StoreCall | None = None
     """Request and response of an operation on etcd itself. `value`, `expected` and `revision` are None then."""
+    transaction: tuple[Step, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The steps of a transaction on lists, in order. `type` is txn and `key` is empty then.
+
+    If the outcome is ok, every read has its elements. In other operations it is unset: false, and not encoded.
+    """
 
 
 class _Event(msgspec.Struct, frozen=True, kw_only=True, tag_field="event"):

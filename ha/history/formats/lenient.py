@@ -26,7 +26,7 @@ _ALLOWED = (
     'a JSON object with "client", "type" (read, write, cas, create or delete), "key", "invoked_s", "outcome" (ok, fail '
     'or info), and optionally "value", "expected", "revision", "completed_s", "workload", "error"'
 )
-_FIELDS = frozenset(Operation.__struct_fields__)
+_FIELDS = frozenset(Operation.__struct_fields__) - {"transaction"}
 _DECISIVE = ("value", "expected", "revision", "workload")
 """Optional fields on which a verdict depends."""
 _PROGRESS_PERIOD = 20_000
