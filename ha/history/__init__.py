@@ -23,11 +23,13 @@ __all__ = [
     "EndpointsSample",
     "Event",
     "FaultEvent",
+    "LeaderClaim",
     "LeaseChange",
     "MemberDigests",
     "MemberHash",
     "MemberSample",
     "NodeCondition",
+    "NodeReady",
     "ObserverChange",
     "Operation",
     "OperationType",
@@ -147,6 +149,24 @@ class ProcessRestart(_Event, frozen=True, tag="restart"):
     """Since the injection."""
     by: str
     """``kubelet`` or ``init system``."""
+
+
+class LeaderClaim(_Event, frozen=True, tag="leader-claim"):
+    """The result of a node's leader probe changed, in a user's system. Several nodes may claim to lead at once."""
+
+    node: str
+    role: str
+    leads: bool | None
+    """None: the node did not respond."""
+
+
+class NodeReady(_Event, frozen=True, tag="node-ready"):
+    """The result of a node's readiness probe changed, in a user's system."""
+
+    node: str
+    ready: bool
+    reason: str = ""
+    """Why it is not ready."""
 
 
 class MemberSample(_Event, frozen=True, tag="member"):
@@ -331,6 +351,8 @@ Event: TypeAlias = (
     PhaseEvent
     | FaultEvent
     | ProcessRestart
+    | LeaderClaim
+    | NodeReady
     | MemberSample
     | BackendChange
     | LeaseChange
