@@ -129,7 +129,7 @@ def plan(
     `member_link_faults`: faults may hit links between etcd members. On loopback, real members get relays.
     `disk_faults`: faults may hit the disks of etcd members. Then the syncs of real members are intercepted.
     """
-    roles = topology.node_roles
+    roles = topology.kubernetes_roles
     control_planes = topology.names("control-plane")
     etcd_hosts = topology.names(topology.etcd_role)
     needs_relays = member_link_faults and topology.network == "loopback"

@@ -11,14 +11,13 @@ from ha.spec.benchmarks import (
     SimulationSpeed,
     StoreThroughput,
 )
+from ha.spec.engine_fields import Etcd, LoadBalancer
 from ha.spec.expect import Bound, Conviction, DegradationBounds, Expect, OperationBounds, PercentBound
 from ha.spec.model import (
     Branch,
-    Etcd,
     Experiment,
     Fault,
     Liveness,
-    LoadBalancer,
     LogLine,
     NodeGroup,
     Scenario,
@@ -26,6 +25,7 @@ from ha.spec.model import (
     Topology,
     Workload,
 )
+from ha.spec.system import ClientSpec, Probe, Promise, RoleSpec, SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
     PHASES,
@@ -60,6 +60,7 @@ __all__ = [
     "Checker",
     "CheckerCase",
     "CheckerSpeed",
+    "ClientSpec",
     "Component",
     "Conviction",
     "DegradationBounds",
@@ -84,13 +85,17 @@ __all__ = [
     "OperationGroup",
     "PercentBound",
     "Phase",
+    "Probe",
+    "Promise",
     "Role",
+    "RoleSpec",
     "SafetyChecker",
     "Scenario",
     "Seed",
     "SimulationCase",
     "SimulationSpeed",
     "StoreThroughput",
+    "SystemSpec",
     "Target",
     "Timings",
     "TimingsName",

@@ -56,12 +56,12 @@ class DegradationBounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True,
 
 
 class Conviction(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """For an experiment that claims that an engine is broken. With this engine, a run passes if the checker reports a
+    """For an experiment that claims that an engine or a System is broken. A run passes if the checker reports a
     violation and fails if it does not. Other violations are shown but do not count. With any other engine the field has
     no effect, and every invariant must hold.
     """
 
-    engine: Annotated[Engine, Meta(description="The broken engine.")]
+    engine: Annotated[Engine | None, Meta(description="The broken engine. Required, except for a System.")] = None
     by: Annotated[SafetyChecker, Meta(description="The checker that must report a violation.")]
 
 

@@ -15,18 +15,17 @@ import msgspec
 from msgspec import Meta, field
 
 from ha.spec.control_plane import ControlPlane
+from ha.spec.engine_fields import Etcd, LoadBalancer
 from ha.spec.expect import Expect
+from ha.spec.system import SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
+    COMPONENTS,
     ROLES,
     Behaviour,
-    Component,
     Direction,
-    Engine,
-    EtcdTopology,
     FaultName,
     Internal,
-    LoadBalancerEngine,
     MomentName,
     MutantName,
     Name,
@@ -34,7 +33,6 @@ from ha.spec.vocabulary import (
     Offset,
     Period,
     Rate,
-    Reads,
     Role,
     Seconds,
     Seed,
@@ -43,6 +41,8 @@ from ha.spec.vocabulary import (
     WorkloadType,
     WorldName,
 )
+
+_PROCESSES = f"{', '.join(COMPONENTS)}, or in a System the name of a role"
 
 
 class NodeGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -54,63 +54,15 @@ class NodeGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only
     count: Annotated[int, Meta(ge=1, le=50, description="The number of nodes.")] = 1
 
 
-class Etcd(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """Where the store runs, and what implements it."""
-
-    topology: Annotated[
-        EtcdTopology,
-        Meta(description="stacked: a member on every control-plane node. external: members on nodes of role etcd."),
-    ] = "stacked"
-    engine: Annotated[
-        Engine,
-        Meta(
-            description="pysyncobj: our own members. pysyncobj-stock: the unmodified library, which loses writes. "
-            "etcd: the real etcd, in the real world only."
-        ),
-    ] = "pysyncobj"
-    binary: Annotated[
-        Annotated[str, Meta(min_length=1)] | None,
-        Meta(
-            description="engine etcd: path of the executable, relative to this file. Default: that of "
-            "`ha install`, else `etcd` on the PATH, else that of the extra `etcd`."
-        ),
-    ] = None
-    reads: Annotated[
-        Reads,
-        Meta(
-            description="How reads are made linearizable. engine: by the method of the engine, which is ReadIndex. "
-            "pysyncobj-stock has none, so its reads are stale. log: by a no-op command through the log, as in etcd 2."
-        ),
-    ] = "engine"
-    snapshot_count: Annotated[
-        int, Meta(ge=1, le=1_000_000, description="Log entries between two snapshots, like etcd's flag of this name.")
-    ] = 10_000
-
-
-class LoadBalancer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The load balancer in front of the API servers."""
-
-    engine: Annotated[
-        LoadBalancerEngine,
-        MutantName,
-        Meta(description="embedded: our own. haproxy: the real HAProxy, in the real world only."),
-    ] = "embedded"
-    binary: Annotated[
-        Annotated[str, Meta(min_length=1)] | None,
-        Meta(
-            description="engine haproxy: path of the executable, relative to this file. Default: `haproxy` on the PATH "
-            "or in /usr/sbin."
-        ),
-    ] = None
-
-
 class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The shape of a cluster. Several control-plane nodes imply a load balancer, as in kind. With nodes of role etcd
     only, the cluster is a store without an API server, for clients of etcd.
     """
 
     name: Annotated[Name, Meta(description="Name of the topology.")]
-    nodes: Annotated[list[NodeGroup], Meta(min_length=1, description="The nodes, one entry for each role.")]
+    nodes: Annotated[
+        list[NodeGroup], Meta(description="The nodes, one entry for each role.", extra_json_schema={"minItems": 1})
+    ]
     etcd: Annotated[Etcd, Meta(description="The store.")] = Etcd()
     load_balancer: Annotated[LoadBalancer, Meta(description="The load balancer.")] = LoadBalancer()
     control_plane: Annotated[ControlPlane, Meta(description="The control plane.")] = ControlPlane()
@@ -143,23 +95,47 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     ] = "loopback"
     timings_name: Annotated[TimingsName, Meta(extra={"derived": True})] = "upstream"
     description: Annotated[str, Meta(description="A text for readers.")] = ""
+    system_or_unset: Annotated[SystemSpec | msgspec.UnsetType, Meta(extra={"derived": True})] = field(
+        name="system", default=msgspec.UNSET
+    )
+    """Read `system`. msgspec does not encode UNSET, so a Kubernetes topology has no such key in stored files."""
 
-    def count(self, role: Role) -> int:
+    @classmethod
+    def of_system(cls, system: SystemSpec) -> Topology:
+        """Return the topology that a System stands for. Its fields of Kubernetes have no meaning."""
+        name, description = system.name, system.description
+        return cls(name=name, nodes=[], network="namespaces", description=description, system_or_unset=system)
+
+    @property
+    def system(self) -> SystemSpec | None:
+        """The user's own system. None: Kubernetes."""
+        return None if self.system_or_unset is msgspec.UNSET else self.system_or_unset
+
+    def count(self, role: str) -> int:
         """Return the number of nodes of a role, including the implied load balancer."""
+        if self.system is not None:
+            return len(self.system.names(role))
         n = sum(g.count for g in self.nodes if g.role == role)
         if role == "load-balancer" and n == 0 and self.count("control-plane") > 1:
             return 1
         return n
 
-    def names(self, role: Role) -> list[str]:
+    def names(self, role: str) -> list[str]:
         """Return the names of the nodes of a role, in order."""
+        if self.system is not None:
+            return self.system.names(role)
         if role == "load-balancer":
             return ["load-balancer"] * self.count(role)
         return [f"{role}-{i}" for i in range(1, self.count(role) + 1)]
 
     @property
-    def node_roles(self) -> dict[str, Role]:
+    def node_roles(self) -> dict[str, str]:
         """The role of each node, by its name."""
+        return dict(self.kubernetes_roles) if self.system is None else self.system.node_roles
+
+    @property
+    def kubernetes_roles(self) -> dict[str, Role]:
+        """`node_roles` of a topology that is no System."""
         return {name: role for role in ROLES for name in self.names(role)}
 
     @property
@@ -173,7 +149,7 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     @property
     def store_alone(self) -> bool:
         """Whether there is no control plane, and so no API server."""
-        return self.count("control-plane") == 0
+        return self.system is not None or self.count("control-plane") == 0
 
     @property
     def etcd_role(self) -> Role:
@@ -190,7 +166,8 @@ class Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
             description="A node (worker-1), a role (control-plane, worker, load-balancer, etcd), all, or a target that "
             "is resolved when the fault is injected: etcd-leader, etcd-followers, scheduler-leader, "
             "controller-manager-leader, cloud-controller-manager-leader. The role etcd means the hosts of the etcd "
-            "members, stacked or external."
+            "members, stacked or external. In a System: a node, a role, all, leader, followers, ROLE-leader or "
+            "ROLE-followers."
         ),
     ]
     take: Annotated[
@@ -198,14 +175,15 @@ class Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
         Meta(description="How many of the selected nodes. The seed decides which."),
     ] = "all"
     component: Annotated[
-        Component | None, Meta(description="Hit only this process of each node. Default: the whole node.")
+        str | None,
+        Meta(description=f"Hit only this process of each node: {_PROCESSES}. Default: the whole node."),
     ] = None
 
 
 class LogLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The moment at which a component logs a certain line."""
 
-    process: Annotated[Component, Meta(description="The component, on any node.")]
+    process: Annotated[str, Meta(description=f"The process, on any node: {_PROCESSES}.")]
     log: Annotated[str, Meta(min_length=1, description="A part of the line, such as `became leader`. Case matters.")]
 
 
@@ -318,7 +296,9 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "query: send requests with rare options, whose responses only the monitors check. "
             "store: use all of etcd's API; each client talks to one member. put: put unique keys into etcd, which must "
             "all exist in the end. lock: hold locks in etcd with leases. watch: watch everything that the other "
-            "workloads write, at single members, at all members and at the API."
+            "workloads write, at single members, at all members and at the API. A System takes register (read and "
+            "write a few keys), set (add unique elements, which must all exist in the end) and list-append "
+            "(transactions that read and append to a few lists)."
         ),
     ]
     clients: Annotated[
@@ -340,7 +320,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         ),
     ] = field(name="rate", default=None)
     keys: Annotated[
-        int, Meta(ge=1, le=10000, description="register, store, lock: the number of ConfigMaps, etcd keys or locks.")
+        int,
+        Meta(ge=1, le=10000, description="register, store, lock, list-append: the number of keys, locks or lists."),
     ] = 10
     replicas: Annotated[
         int,

@@ -1,7 +1,7 @@
 """What the target of a fault selects. The checks of a file and the run use the same table, so they cannot disagree.
 
 `Targets` names no system: it combines the nodes of a cluster with a table of selectors. `SELECTORS` and `components`
-are the vocabulary of Kubernetes.
+are the vocabulary of Kubernetes, and `system_selectors` is that of a System.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Literal, NamedTuple, Protocol
 
 from ha.spec.model import Target, Topology
+from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import ROLES, Component, Role
 
 
@@ -54,6 +55,23 @@ def components(topology: Topology, role: Role) -> list[str]:
     return [*(["etcd"] if role == topology.etcd_role else []), *_COMPONENTS[role]]
 
 
+def system_selectors(system: SystemSpec) -> dict[str, Selector]:
+    """Return the targets of a System, apart from its nodes. The component of a node is its role."""
+    selectors = {"all": Selector(), **{role: Selector(role=role) for role in system.roles}}
+    led = {f"{name}-": name for name, role in system.roles.items() if role.leader is not None}
+    if system.leader_role is not None:
+        led = {"": system.leader_role, **led}
+    for prefix, role in led.items():
+        selectors[f"{prefix}leader"] = Selector(component=role, part="leader")
+        selectors[f"{prefix}followers"] = Selector(component=role, part="followers")
+    return selectors
+
+
+def is_about_leader(select: str) -> bool:
+    """Report whether a target is resolved when the fault is injected."""
+    return select.rpartition("-")[2] in ("leader", "followers")
+
+
 def count_taken(target: Target, selected: int) -> int:
     """Return how many of the `selected` nodes a fault hits."""
     if selected == 0:
@@ -64,7 +82,7 @@ def count_taken(target: Target, selected: int) -> int:
 
 def is_fixed(target: Target) -> bool:
     """Report whether a target means the same nodes at any time."""
-    return target.take == "all" and target.select not in LEADERS
+    return target.take == "all" and not is_about_leader(target.select)
 
 
 class Node(Protocol):
@@ -88,7 +106,11 @@ class Targets:
 
     @classmethod
     def of(cls, topology: Topology) -> Targets:
-        return cls({name: _PlannedNode(role, components(topology, role)) for name, role in topology.node_roles.items()})
+        if (system := topology.system) is not None:
+            nodes = {name: _PlannedNode(role, [role]) for name, role in system.node_roles.items()}
+            return cls(nodes, system_selectors(system))
+        roles = topology.kubernetes_roles
+        return cls({name: _PlannedNode(role, components(topology, role)) for name, role in roles.items()})
 
     def candidates(self, select: str) -> list[str]:
         """Return all nodes that may be selected at some time, in order."""

@@ -43,6 +43,7 @@ Component: TypeAlias = Literal[
     "kubelet",
     "load-balancer",
 ]
+COMPONENTS: tuple[Component, ...] = get_args(Component)
 TimingsPreset: TypeAlias = Literal["fast", "upstream"]
 TimingsName: TypeAlias = Literal[TimingsPreset, "explicit"]
 """``explicit``: the file sets at least one value itself."""
@@ -158,6 +159,8 @@ WorkloadType: TypeAlias = Literal[
     "put",
     "lock",
     "watch",
+    "set",
+    "list-append",
 ]
 OperationGroup: TypeAlias = Literal["write", "read", "cached-read", "service", "rollout", "replacement"]
 """What users notice when it fails. ``write`` includes every operation on the store that is no read."""
@@ -166,6 +169,7 @@ WorldName: TypeAlias = Literal["real", "sim"]
 SafetyChecker: TypeAlias = Literal[
     "linearizability",
     "durability",
+    "transactions",
     "store-model",
     "leases",
     "locks",

@@ -61,7 +61,13 @@ WORKLOADS: Mapping[WorkloadType, WorkloadKind] = {
         checkers=frozenset({"store-model", "leases", "locks"}),
     ),
     "watch": WorkloadKind(frozenset({"clients"}), api=False, checkers=frozenset({"watch-guarantees"})),
+    "set": WorkloadKind(frozenset({"clients", "rate"}), ("write",), api=False),
+    "list-append": WorkloadKind(
+        frozenset({"clients", "rate", "keys"}), ("write",), api=False, checkers=frozenset({"transactions"})
+    ),
 }
+SYSTEM_ONLY: tuple[WorkloadType, ...] = ("set", "list-append")
+"""The workloads that Kubernetes does not run."""
 _ALL_FIELDS = sorted(frozenset().union(*(kind.fields for kind in WORKLOADS.values())))
 
 

@@ -18,9 +18,8 @@ from ha.experiment.judge import fault_records
 from ha.experiment.manual_faults import ManualFaults
 from ha.history import Event, FaultEvent, ProcessRestart
 from ha.history.result import FaultRecord
-from ha.spec import Fault, LogLine, NodeGroup, Target, Topology
+from ha.spec import Etcd, Fault, LogLine, NodeGroup, Target, Topology
 from ha.spec.faults import is_crash
-from ha.spec.model import Etcd
 from ha.spec.timings import FAST
 from ha.world.sim import open_world, simulate
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from ha.spec import Fault, NodeGroup, Target, Topology
-from ha.spec.model import Etcd
+from ha.spec import Etcd, Fault, NodeGroup, Target, Topology
 from ha.spec.timings import FAST
 
 SHAPE = Topology(name="etcd-5", nodes=[NodeGroup(role="etcd", count=5)], etcd=Etcd(topology="external"), timings=FAST)

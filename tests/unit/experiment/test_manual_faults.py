@@ -7,8 +7,7 @@ from ha.cluster.cluster import Cluster
 from ha.cluster.plan import plan
 from ha.concurrency import background
 from ha.experiment.manual_faults import PORT, ManualFaults
-from ha.spec import Fault, NodeGroup, Target, Topology
-from ha.spec.model import Etcd
+from ha.spec import Etcd, Fault, NodeGroup, Target, Topology
 from ha.world import Address
 from ha.world.sim import open_world, simulate
 

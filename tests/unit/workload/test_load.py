@@ -12,6 +12,7 @@ from ha.check.watch_cache import invented_reads
 from ha.cluster.workloads.drivers import DRIVERS
 from ha.http import Response
 from ha.spec import Workload, WorkloadType
+from ha.spec.workloads import SYSTEM_ONLY
 from ha.workload import NotSetUpError
 from tests.unit.workload.fake_api import status
 
@@ -35,7 +36,7 @@ async def run(load, for_s=2.0):
 
 
 def test_every_workload_type_has_a_driver():
-    assert set(DRIVERS) == set(get_args(WorkloadType))
+    assert set(DRIVERS) == set(get_args(WorkloadType)) - set(SYSTEM_ONLY)
 
 
 async def test_register_history_of_a_correct_store_is_linearizable(bench, autojump_clock):

@@ -1,0 +1,199 @@
+"""``kind: System``: a user's replicated system, described by the programs that its nodes run.
+
+Such a file loads as a `Topology` whose `system` is set. Fields of type `Template` hold placeholders, which
+`ha.spec.templates` expands. `ha.spec.system_rules` checks the rest, and `ha.custom` runs the system.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Literal, NamedTuple, TypeAlias
+
+import msgspec
+from msgspec import Meta, field
+
+from ha.spec.vocabulary import Name, Period, SafetyChecker, WorkloadType
+
+Text: TypeAlias = Annotated[str, Meta(extra={"format": "text"})]
+"""Any scalar of YAML as the file spells it, so that ``8000`` and ``true`` need no quotes."""
+Template: TypeAlias = Text
+Port: TypeAlias = Annotated[int, Meta(ge=1, le=65535)]
+Command: TypeAlias = Annotated[list[Template], Meta(min_length=1)]
+Promise: TypeAlias = Literal["linearizable", "durable", "serializable", "snapshot-isolation", "read-committed"]
+StopSignal: TypeAlias = Literal["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGKILL"]
+RestartPolicy: TypeAlias = Literal["always", "on-failure", "never"]
+
+
+class PromiseKind(NamedTuple):
+    workload: WorkloadType
+    """The workload that tests it."""
+    checker: SafetyChecker
+
+
+PROMISES: Mapping[Promise, PromiseKind] = {
+    "linearizable": PromiseKind("register", "linearizability"),
+    "durable": PromiseKind("set", "durability"),
+    "serializable": PromiseKind("list-append", "transactions"),
+    "snapshot-isolation": PromiseKind("list-append", "transactions"),
+    "read-committed": PromiseKind("list-append", "transactions"),
+}
+CLIENT_WORKLOADS: Mapping[str, tuple[WorkloadType, ...]] = {
+    "http": ("register", "set"),
+    "etcd": ("register", "set", "list-append"),
+    "redis": ("register", "set", "list-append"),
+    "postgresql": ("register", "set", "list-append"),
+    "zookeeper": ("register", "set"),
+    "nats": ("register", "set"),
+}
+"""The workloads that each built-in client can run."""
+
+
+class Probe(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """A check of one node, by exactly one of `tcp`, `http` and `command`. It succeeds if the port accepts a connection,
+    the status is 2xx or the exit code is 0, and the response matches `pointer`, `equals` and `contains`.
+    """
+
+    tcp: Annotated[Port | None, Meta(description="The port to connect to.")] = None
+    send: Annotated[
+        Template | None, Meta(description='tcp: the text to send, such as `"ROLE\\r\\n"` or `srvr`. Default: none.')
+    ] = None
+    http: Annotated[Template | None, Meta(description="The port and the path to GET, such as `8000/health`.")] = None
+    command: Annotated[
+        Command | None, Meta(description="A program to run on the node. Its standard output is the response.")
+    ] = None
+    pointer: Annotated[
+        Template | None,
+        Meta(
+            description="Read the response as JSON and use the value at this JSON Pointer, such as `/raft/is_leader`. "
+            "Without `equals` and `contains`, the value must be true."
+        ),
+    ] = None
+    equals: Annotated[
+        Template | None,
+        Meta(description="The response or the value must be this text, apart from white space around it."),
+    ] = None
+    contains: Annotated[Template | None, Meta(description="The response or the value must contain this text.")] = None
+
+
+class RoleSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Nodes that run the same program. Those of the role ``server`` are named ``server-1``, ``server-2`` and so on.
+    The process of a node has the name of its role.
+    """
+
+    count: Annotated[int, Meta(ge=1, le=50, description="The number of nodes.")] = 1
+    command: Annotated[
+        Command,
+        Meta(description="The program and its arguments. It stays in the foreground. No shell is involved."),
+    ]
+    env: Annotated[dict[str, Template], Meta(description="More environment variables, by name.")] = {}
+    files: Annotated[
+        dict[str, Template],
+        Meta(
+            description="The text of files, by their path in `{data}`. They are written before the first start and "
+            "after wipe-disk, so the program may rewrite them."
+        ),
+    ] = {}
+    setup: Annotated[
+        Command | None,
+        Meta(description="A command that runs after `files` are written: before the first start and after wipe-disk."),
+    ] = None
+    ready: Annotated[
+        Probe | None,
+        Meta(description="Succeeds when the node serves. Default: `client.port` is open, in the role of the client."),
+    ] = None
+    leader: Annotated[
+        Probe | None, Meta(description="Succeeds on the node that leads. The targets leader and followers need it.")
+    ] = None
+    stop_signal: Annotated[StopSignal, Meta(description="The signal of the faults stop and restart.")] = "SIGTERM"
+    restart: Annotated[
+        RestartPolicy,
+        Meta(description="Whether a process that exits or crashes is started again. on-failure: unless its code is 0."),
+    ] = "always"
+
+
+class ClientSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """How the load reaches the system. Clients spread over all nodes of one role."""
+
+    type: Annotated[
+        str,
+        Meta(
+            min_length=1,
+            description=f"{', '.join(CLIENT_WORKLOADS)}, or your own class as `module:Class`. The module may lie in "
+            "`{here}`.",
+        ),
+    ]
+    role: Annotated[Name | None, Meta(description="The role that clients connect to. Default: the first one.")] = None
+    port: Annotated[
+        Port | None, Meta(description="The port of these nodes. Required for http. Default: the usual one of the type.")
+    ] = None
+    read: Annotated[
+        Text | None,
+        Meta(description="http: the request that reads, such as `GET /kv/{key}`. The body is the value; 404: absent."),
+    ] = None
+    write: Annotated[
+        Text | None, Meta(description="http: the request that writes, such as `PUT /kv/{key}`. The body is the value.")
+    ] = None
+    options: Annotated[dict[str, Text], Meta(description="Settings of the type of client, by name.")] = {}
+    timeout_s: Annotated[Period, Meta(description="After this time, the outcome of a call is unknown.")] = field(
+        name="timeout", default=1.0
+    )
+
+
+class SystemSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Your own replicated system: the programs of its nodes, how clients reach it, and what it promises. It stands
+    wherever a Topology can. The file runs programs with your permissions, so read it as you would read a script.
+    """
+
+    name: Annotated[Name, Meta(description="Name of the system.")]
+    description: Annotated[str, Meta(description="A text for readers.")] = ""
+    roles: Annotated[dict[Name, RoleSpec], Meta(min_length=1, description="The nodes, by the name of their role.")]
+    client: Annotated[ClientSpec, Meta(description="The clients of the load.")]
+    promises: Annotated[
+        list[Promise],
+        Meta(
+            min_length=1,
+            description="What every run checks. linearizable: registers, by the workload register. durable: every "
+            "acknowledged element of a set is there in the end, by the workload set. The others: the isolation of "
+            "transactions on lists, by the workload list-append.",
+        ),
+    ]
+    ready_within_s: Annotated[
+        Period, Meta(description="Time within which all nodes must be ready, at the start and after the faults.")
+    ] = field(name="ready_within", default=60.0)
+    here: Annotated[
+        str,
+        Meta(
+            min_length=1,
+            description="The folder that `{here}` stands for, relative to this file. A saved scenario sets it.",
+        ),
+    ] = "."
+    """Absolute, once the file is loaded."""
+
+    def names(self, role: str) -> list[str]:
+        """Return the names of the nodes of a role, in order."""
+        return [f"{role}-{i}" for i in range(1, self.roles[role].count + 1)] if role in self.roles else []
+
+    @property
+    def node_roles(self) -> dict[str, str]:
+        """The role of each node, by its name."""
+        return {name: role for role in self.roles for name in self.names(role)}
+
+    @property
+    def client_role(self) -> str:
+        return self.client.role or next(iter(self.roles))
+
+    @property
+    def leader_role(self) -> str | None:
+        """The role of the targets leader and followers: that of the client if it has a leader, else the first."""
+        led = [name for name, role in self.roles.items() if role.leader is not None]
+        return self.client_role if self.client_role in led else next(iter(led), None)
+
+    @property
+    def workload_types(self) -> list[WorkloadType]:
+        """The workloads that test the promises."""
+        return list(dict.fromkeys(PROMISES[promise].workload for promise in self.promises))
+
+    def ready_probe(self, role: str) -> Probe | None:
+        """Return the probe of a role, or its default. None: a node is ready while its process runs."""
+        has_port = role == self.client_role and self.client.port is not None
+        return self.roles[role].ready or (Probe(tcp=self.client.port) if has_port else None)

@@ -1,0 +1,140 @@
+"""Expands the placeholders in the commands, files and probes of a System.
+
+A placeholder is a lower-case name in braces, such as ``{address}``. Some name a role or a node after a dot, and some
+take arguments after ``|``. Every other brace is literal, so JSON and the configuration of NATS need no escapes.
+``{{address}}`` is the text ``{address}``. A value is never expanded again, and never split into several arguments.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from itertools import pairwise
+from typing import NamedTuple
+
+from ha.spec.problems import nearest
+from ha.spec.system import SystemSpec
+
+PLACEHOLDERS: Mapping[str, str] = {
+    "{here}": "the folder of the file",
+    "{data}": "the directory of the node",
+    "{address}": "the address of the node",
+    "{node}": "the name of the node, such as `server-2`",
+    "{index}": "the number of the node in its role, from 1",
+    "{peers}": "the addresses of all nodes of the role, in order and separated by commas",
+    "{others}": "the same without this node",
+    "{peers.ROLE}": "the addresses of all nodes of another role",
+    "{address.NODE}": "the address of one node, such as `{address.server-1}`",
+    "{peers|FORMAT|SEPARATOR}": "FORMAT for each node, with its `{address}`, `{node}` and `{index}`. SEPARATOR is "
+    "optional; `\\n` is a new line. Also for `others` and `peers.ROLE`",
+    "{first|TEXT|OTHER}": "TEXT on the first node of the role, and OTHER on the rest. Either may be empty",
+}
+_NAME = r"[a-z][a-z0-9_-]*(?:\.[a-z0-9_-]+)?"
+_START = re.compile(rf"\{{(?P<literal>\{{{_NAME}(?:\|[^{{}}]*)?\}})\}}|\{{(?P<name>{_NAME})(?=[|}}])")
+_DEPTH_MAX = 2
+"""Of placeholders with arguments inside each other. Each level multiplies the text by the number of nodes."""
+
+
+class TemplateError(ValueError):
+    """A template is wrong. `allowed`: what to write instead."""
+
+    def __init__(self, message: str, *, allowed: str = "") -> None:
+        super().__init__(message)
+        self.allowed = allowed
+
+
+class Scope(NamedTuple):
+    """What the placeholders stand for on one node. `addresses`: of all nodes, by name. `data`: its directory."""
+
+    system: SystemSpec
+    node: str
+    addresses: Mapping[str, str]
+    data: str
+
+
+class _Placeholder(NamedTuple):
+    name: str
+    arguments: list[str]
+
+
+def expand(template: str, scope: Scope) -> str:
+    """Return the text of a template on one node. Raises TemplateError, but never for a system that was loaded."""
+    return _expand(template, scope, 0)
+
+
+def _expand(template: str, scope: Scope, depth: int) -> str:
+    if depth > _DEPTH_MAX:
+        raise TemplateError("placeholders are nested too deeply", allowed=f"{_DEPTH_MAX} levels")
+    return "".join(part if isinstance(part, str) else _value(part, scope, depth) for part in _parse(template))
+
+
+def _parse(template: str) -> Iterator[str | _Placeholder]:
+    position = 0
+    while found := _START.search(template, position):
+        yield template[position : found.start()]
+        if found["literal"]:
+            position = found.end()
+            yield found["literal"]
+        else:
+            arguments, position = _arguments(template, found)
+            yield _Placeholder(found["name"], arguments)
+    yield template[position:]
+
+
+def _arguments(template: str, start: re.Match[str]) -> tuple[list[str], int]:
+    """Return the arguments of a placeholder, and the position after it."""
+    depth, bars = 0, []
+    for i in range(start.end(), len(template)):
+        if depth == 0 and template[i] in "|}":
+            bars.append(i)
+            if template[i] == "}":
+                return [template[a + 1 : b] for a, b in pairwise(bars)], i + 1
+        depth += {"{": 1, "}": -1}.get(template[i], 0)
+    raise TemplateError(f"the placeholder {start[0]}| has no closing brace")
+
+
+def _value(placeholder: _Placeholder, scope: Scope, depth: int) -> str:
+    name, arguments = placeholder
+    role, _, index = scope.node.rpartition("-")
+    plain = {
+        "here": scope.system.here,
+        "data": scope.data,
+        "node": scope.node,
+        "index": index,
+        "address": scope.addresses[scope.node],
+        **{f"address.{node}": scope.addresses[node] for node in scope.system.node_roles},
+    }
+    lists = {
+        "peers": scope.system.names(role),
+        "others": [node for node in scope.system.names(role) if node != scope.node],
+        **{f"peers.{other}": scope.system.names(other) for other in scope.system.roles},
+    }
+    if name in plain:
+        _check_count(placeholder, (0,), f"{{{name}}}")
+        return plain[name]
+    if name in lists:
+        _check_count(placeholder, (0, 1, 2), f"{{{name}}}, {{{name}|FORMAT}} or {{{name}|FORMAT|SEPARATOR}}")
+        form = arguments[0] if arguments else "{address}"
+        separator = arguments[1].replace("\\n", "\n") if arguments[1:] else ","
+        depth += bool(arguments)
+        _expand(form, scope, depth)  # finds mistakes even if the list is empty
+        return separator.join(_expand(form, scope._replace(node=node), depth) for node in lists[name])
+    if name == "first":
+        _check_count(placeholder, (1, 2), "{first|TEXT} or {first|TEXT|OTHER}")
+        first, other, *_ = (_expand(text, scope, depth + 1) for text in [*arguments, ""])
+        return first if index == "1" else other
+    raise _unknown(name, [*plain, *lists, "first"])
+
+
+def _check_count(placeholder: _Placeholder, counts: tuple[int, ...], allowed: str) -> None:
+    if len(placeholder.arguments) not in counts:
+        found = "|".join([placeholder.name, *placeholder.arguments])
+        raise TemplateError(f"found {f'{{{found}}}'[:60]!r}", allowed=allowed)
+
+
+def _unknown(name: str, known: list[str]) -> TemplateError:
+    head, dot, _ = name.partition(".")
+    same = [f"{{{one}}}" for one in known if dot and one.startswith(f"{head}.")]
+    near = nearest(name, known)
+    message = f"unknown placeholder {{{name}}}" + (f" (did you mean {{{near}}}?)" if near else "")
+    return TemplateError(message, allowed=f"{', '.join(same or PLACEHOLDERS)}; or {{{{{name}}}}} for the text itself")
