@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import shlex
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -34,6 +35,7 @@ from ha.report.progress import StepProgress
 from ha.report.text import plural
 from ha.spec import Topology
 from ha.spec.load import load_topology
+from ha.system.state import SystemState
 from ha.world.real import daemon
 from ha.world.real.requirements import require_programs
 
@@ -62,17 +64,24 @@ def up(arguments: argparse.Namespace) -> int:
         return errors.OK
     print(f"cluster {name} is ready: {plural(len(state.nodes), 'node')}, {monotonic() - begun_s:.1f} s")
     print(f"  {state.page}")
-    if state.kubeconfig is not None:
-        print(f"  export KUBECONFIG={state.kubeconfig}")
-        print("  kubectl get nodes")
-    for variable, value in state.etcdctl_environment().items():
-        print(f"  export {variable}={shlex.quote(value)}")
-    print("  etcdctl endpoint status -w table")
+    print(*(f"  {line}" for line in _access(state)), sep="\n")
     print(f"  {command(['status', name])}\n  {command(['down', name])}")
     return errors.OK
 
 
-def _start(cluster: LocalCluster, topology: Topology) -> ClusterState:
+def _access(state: SystemState) -> Iterator[str]:
+    """Describe how to reach a system."""
+    if not isinstance(state, ClusterState):
+        width = max(map(len, state.addresses))
+        yield from (f"{node:{width}}  {address}" for node, address in state.addresses.items())
+        return
+    if state.kubeconfig is not None:
+        yield from (f"export KUBECONFIG={state.kubeconfig}", "kubectl get nodes")
+    yield from (f"export {variable}={shlex.quote(value)}" for variable, value in state.etcdctl_environment().items())
+    yield "etcdctl endpoint status -w table"
+
+
+def _start(cluster: LocalCluster, topology: Topology) -> SystemState:
     """Start a keeper and wait until its cluster is ready. Raises CommandError."""
     root = cluster.log.parent
     try:
@@ -106,7 +115,7 @@ def _start(cluster: LocalCluster, topology: Topology) -> ClusterState:
 
 async def _wait_ready(
     cluster: LocalCluster, pid: int, started: str, draft: Path, progress: StepProgress
-) -> ClusterState | None:
+) -> SystemState | None:
     """The cluster of this keeper when it is ready; None if the keeper ended. Its last log line is the progress."""
     try:
         with trio.move_on_after(_UP_LIMIT_S):

@@ -16,9 +16,10 @@ import msgspec
 
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.local_clusters import KeeperArguments, LocalCluster, local_cluster
-from ha.cluster.keep import ServePage, serve_cluster
-from ha.cluster.plan import PROGRAMS
+from ha.cluster.keep import describe
+from ha.cluster.system import KUBERNETES
 from ha.experiment import worlds
+from ha.experiment.keep import ServePage, serve_system
 from ha.spec import Topology
 from ha.system import NotReadyError
 from ha.world.real import daemon
@@ -47,16 +48,16 @@ def _load_page() -> ServePage:
 
 
 def _keep(topology: Topology, cluster: LocalCluster) -> int:
-    pid, started = daemon.identity()
     work = partial(
-        serve_cluster,
+        serve_system,
+        KUBERNETES,
         topology,
         cluster.name,
-        open_world=partial(worlds.real, PROGRAMS, zygote=ZygoteProcess.fork(cluster.directory)),
+        describe=describe,
+        open_world=partial(worlds.real, KUBERNETES.programs, zygote=ZygoteProcess.fork(cluster.directory)),
         directory=cluster.directory,
         seed=randbelow(2**31),
-        pid=pid,
-        pid_started=started,
+        identity=daemon.identity(),
         on_wait=partial(print, "waiting:", flush=True),
         load_page=_load_page,
     )

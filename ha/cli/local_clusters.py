@@ -22,6 +22,7 @@ from ha.cli import errors
 from ha.cli.errors import CommandError
 from ha.cluster.cluster_state import ClusterState
 from ha.spec import Topology
+from ha.system.state import SystemState
 from ha.world.real import daemon
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -64,7 +65,7 @@ class LocalCluster:
     def file(self) -> Path:
         return self.directory / "cluster.json"
 
-    def state(self) -> ClusterState | None:
+    def state(self) -> SystemState | None:
         """The content of cluster.json; None if the keeper is dead or not ready. Raises DamagedError."""
         try:
             state = _decode_state(self.file.read_bytes())
@@ -119,12 +120,13 @@ class LocalCluster:
             self.lock.unlink()
 
 
-def _decode_state(data: bytes) -> ClusterState:
+def _decode_state(data: bytes) -> SystemState:
     """Decode the cluster.json of any release. The first one had neither a live view nor TLS."""
     fields = msgspec.json.decode(data, type=dict[str, Any])
     if "page" not in fields and isinstance(fields.get("shape"), dict):
         fields |= {"page": "", "shape": {"security": "none", **fields["shape"]}}
-    return msgspec.convert(fields, ClusterState, str_keys=True)
+    state = msgspec.convert(fields, SystemState)
+    return state if getattr(state.shape, "system", None) else msgspec.convert(fields, ClusterState, str_keys=True)
 
 
 def is_name(name: str) -> bool:
@@ -161,7 +163,7 @@ def existing_cluster(name: str) -> LocalCluster:
     return clusters[name]
 
 
-def running_cluster(name: str | None) -> ClusterState:
+def running_cluster(name: str | None) -> SystemState:
     """The state of the cluster of a name, or of the only one that is running. Raises CommandError."""
     clusters = local_clusters()
     up = {cluster.name: cluster for cluster in clusters if cluster.condition() is Condition.UP}

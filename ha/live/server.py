@@ -30,7 +30,6 @@ from typing import NoReturn
 import msgspec
 import trio
 
-from ha.cluster.plan import Plan
 from ha.cluster.ports import METRICS
 from ha.concurrency import background
 from ha.experiment.manual_faults import ManualFaults
@@ -44,6 +43,7 @@ from ha.report.markup import Markup
 from ha.report.text import in_force_until_s
 from ha.spec import Fault, Topology, rules
 from ha.spec.problems import Problems
+from ha.system import Running
 from ha.world import Address, Dialler, Host, Listener
 
 _RENDER_S = 0.5
@@ -59,7 +59,8 @@ PORT = 7071
 
 async def serve_page(
     host: Host,
-    plan: Plan,
+    running: Running,
+    topology: Topology,
     faults: ManualFaults,
     *,
     name: str,
@@ -67,11 +68,11 @@ async def serve_page(
     now_s: Callable[[], float],
     task_status: trio.TaskStatus[str],
 ) -> None:
-    """Serve the page of a cluster that stays up. See `ha.cluster.keep`. Errors are in the log ``clients/up.log``."""
-    seen = Observations(plan.records(), is_sparse=True)
+    """Serve the page of a cluster that stays up. See `ha.experiment.keep`. Errors are in the log ``clients/up.log``."""
+    seen = Observations(running.supervisor.records(), is_sparse=True)
     faults.on_event = seen.event
     server = Server(
-        plan.topology,
+        topology,
         seen,
         title=name,
         logs=directory / "logs",
@@ -84,7 +85,7 @@ async def serve_page(
     listener = await host.net.listen(PORT)
     task_status.started(f"http://{host.address}:{PORT}/#token={faults.token}")
     try:
-        await server.run(listener, partial(observe, host, plan, faults, seen, now_s), host.log)
+        await server.run(listener, partial(observe, host, running, topology, faults, seen, now_s), host.log)
     except Exception:  # noqa: BLE001  (a bug of the page must not stop the cluster)
         host.log("the live view failed", traceback=traceback.format_exc())
 

@@ -12,19 +12,22 @@ from math import inf
 
 import trio
 
+from ha.cluster.cluster import Cluster
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan
-from ha.cluster.workloads.drivers import Load
 from ha.experiment.manual_faults import ManualFaults
 from ha.history import Event, Operation
 from ha.live.observations import Observations
-from ha.spec import Workload
-from ha.workload import Arrivals, NotSetUpError
+from ha.spec import Topology, Workload
+from ha.system import EventLog, Running
+from ha.workload import Arrivals, LoadGenerator, NotSetUpError
 from ha.world import Host
 
 _POLL_S, _CALM_POLL_S = 0.1, 1.0
 _POLL_SHARE = 0.4
 """Between these limits, the pause between polls is this share of the time since a fault was injected or undone."""
+_SYSTEM_POLL_S = 0.25
+"""For a user's system, whose probes may each start a process."""
 _BURST_S, _BURST_FACTOR = 0.5, 5
 """After a fault was injected, clients multiply their rate for this time."""
 _API_CLIENTS = (
@@ -67,20 +70,34 @@ class _AdaptiveArrivals(Arrivals):
         return not until.is_set()
 
 
-async def observe(host: Host, plan: Plan, faults: ManualFaults, seen: Observations, now_s: Callable[[], float]) -> None:
+async def observe(
+    host: Host,
+    running: Running,
+    topology: Topology,
+    faults: ManualFaults,
+    seen: Observations,
+    now_s: Callable[[], float],
+) -> None:
     """Observe until cancelled."""
-    observer = _AdaptiveObserver(host, plan, faults, emit=seen.event, now_s=now_s)
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(observer.run)
+        if isinstance(running, Cluster):
+            nursery.start_soon(_AdaptiveObserver(host, running.plan, faults, emit=seen.event, now_s=now_s).run)
+        else:
+            nursery.start_soon(running.observe, host, EventLog(seen.event, now_s), _SYSTEM_POLL_S)
         while True:
             try:
-                await _run_clients(host, plan, faults, seen, now_s)
+                await _run_clients(host, running, topology, faults, seen, now_s)
             except NotSetUpError as error:
                 host.log("the cluster does not serve the clients of the live view", error=str(error))
 
 
 async def _run_clients(
-    host: Host, plan: Plan, faults: ManualFaults, seen: Observations, now_s: Callable[[], float]
+    host: Host,
+    running: Running,
+    topology: Topology,
+    faults: ManualFaults,
+    seen: Observations,
+    now_s: Callable[[], float],
 ) -> None:
     """Run the clients until cancelled. Raises NotSetUpError if the cluster does not serve them."""
     begin_s = inf
@@ -89,16 +106,14 @@ async def _run_clients(
         if operation.invoked_s >= begin_s:  # requests that failed before kube-proxy knew the Service are no outage
             seen.operation(operation)
 
-    load = Load(
-        _STORE_CLIENTS if plan.endpoint is None else _API_CLIENTS,
+    load = LoadGenerator(
+        _STORE_CLIENTS if topology.store_alone else _API_CLIENTS,
+        running.driver,
         host=host,
-        server=plan.endpoint,
-        members=plan.members,
-        pod_nodes=[plan.nodes[node].address for node in plan.pod_nodes],
         record=record,
         record_watch=lambda _: None,
         now_s=now_s,
-        timeout_s=plan.topology.timings.client_timeout,
+        timeout_s=topology.timings.client_timeout,
     )
     await load.set_up()
     begin_s = now_s()

@@ -1,0 +1,38 @@
+"""The state file of a system that keeps running. Commands such as ``ha status`` read it to find the system."""
+
+from __future__ import annotations
+
+import msgspec
+
+from ha.history.result import NodeRecord
+from ha.spec import Topology
+
+
+class SystemState(msgspec.Struct, frozen=True, kw_only=True):
+    """The content of ``cluster.json`` while a system is up. `pid`: the process that keeps it.
+
+    All addresses are those that programs of this machine use, from outside any network namespace.
+    """
+
+    name: str
+    pid: int
+    pid_started: str
+    """The start time of that process, which detects a reused pid."""
+    topology: str
+    directory: str
+    ready_s: float
+    nodes: list[NodeRecord]
+    addresses: dict[str, str] = {}
+    """By node: ``host:port``, or only the host if no port of the node is known. Empty for earlier releases."""
+    chaos: str
+    """The address for manual faults: see `ha.experiment.manual_faults`."""
+    token: str = ""
+    """The secret that authorizes manual faults."""
+    page: str
+    """The address of the live view, with the token that its faults need."""
+    shape: Topology
+
+    @property
+    def page_address(self) -> str:
+        """The ``host:port`` of the live view."""
+        return self.page.removeprefix("http://").partition("/")[0]
