@@ -10,7 +10,7 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
-from ha.history import Event, Operation
+from ha.history import Event, Operation, Outcome
 from ha.spec import Checker
 
 Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
@@ -161,6 +161,41 @@ class ShownOperation(msgspec.Struct, frozen=True, kw_only=True):
     """Its response contradicts the others."""
 
 
+class ShownTransaction(msgspec.Struct, frozen=True, kw_only=True):
+    """One transaction of an anomaly. Sentences call the first one T1. Times are in the unit of the history."""
+
+    client: str
+    steps: list[str]
+    """Its appends and reads, in words."""
+    start: float
+    end: float | None = None
+    """None: there was no response."""
+    outcome: Outcome
+
+
+class Dependency(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a transaction of a cycle comes before the next one."""
+
+    kind: Literal["ww", "wr", "rw"]
+    """ww: the next one appended later. wr: the next one read its append. rw: it missed an append of the next one."""
+    key: str
+    reason: str
+
+
+class Anomaly(msgspec.Struct, frozen=True, kw_only=True):
+    """One example of a kind of behaviour that an isolation level forbids. Defined in `ha.check.transactions`."""
+
+    name: str
+    """Such as ``G-single`` or ``lost-update``."""
+    summary: str
+    """What happened, in a sentence."""
+    transactions: list[ShownTransaction]
+    cycle: list[Dependency] = []
+    """From each transaction to the next, and from the last to the first. Empty: the anomaly is no cycle."""
+    omitted: int = 0
+    """Further transactions that take part. They are left out at the end, with the dependencies that begin at them."""
+
+
 class Checks(msgspec.Struct, frozen=True, kw_only=True):
     """The results of the safety checks. `linearizable` is None if the search gave up, which fails the run."""
 
@@ -218,6 +253,8 @@ class Claim(msgspec.Struct, frozen=True, kw_only=True):
     """None: it could not be measured, so the run is inconclusive."""
     at_s: float | None = None
     """When the violation was observed. None: there is no violation, or its time is unknown."""
+    anomalies: list[Anomaly] = []
+    """For an isolation level: an example of each kind of violation."""
 
 
 class NodeRecord(msgspec.Struct, frozen=True, kw_only=True):
