@@ -257,6 +257,10 @@ class RealDisk:
         self._replacements = 0
         self._faults = faults or DiskFaults()
 
+    @property
+    def faults(self) -> DiskFaults:
+        return self._faults
+
     def open(self, path: str) -> File:
         full = self._resolve(path)
         existed = full.exists()

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import ctypes
 import os
+import platform
 
 TCP_NOTSENT_LOWAT = 25
 
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
 """Numbers of system calls. They are the same on x86, Arm, RISC-V, PowerPC and s390."""
+_TGKILL = {"x86_64": 234, "aarch64": 131, "riscv64": 131}.get(platform.machine())
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -24,6 +26,14 @@ def pidfd_open(pid: int) -> int:
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Like `signal.pidfd_send_signal`."""
     _call(_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+
+
+def signal_thread(pid: int, thread: int, number: int) -> None:
+    """Like tgkill(2). On an unknown architecture, the kernel chooses the thread."""
+    if _TGKILL is None:
+        os.kill(pid, number)
+    else:
+        _call(_TGKILL, pid, thread, number)
 
 
 def _call(*arguments: int) -> int:

@@ -8,6 +8,7 @@ from pathlib import Path
 from ha.spec import Topology
 from ha.world.real.external_programs import locate_programs
 from ha.world.real.namespaces.probe import require_namespaces
+from ha.world.real.system_programs import check_executables
 
 _require_namespaces_once = cache(require_namespaces)
 
@@ -17,6 +18,8 @@ def require_programs(topology: Topology, path: Path | str) -> Topology:
 
     Raises SpecError if a program is missing, and NamespacesRefusedError if the machine refuses the network.
     """
+    if topology.system is not None:
+        check_executables(topology.system, path)
     located = locate_programs(topology, path)
     if topology.network == "namespaces":
         _require_namespaces_once()

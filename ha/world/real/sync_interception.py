@@ -9,6 +9,8 @@ The helper is a fork of the process from before execve(2), and takes over its co
 reach the program like any other process. The helper belongs to the process group of the node, and is killed and paused
 with it. It dies with the program. Rejected: ptrace(2) (stops the program at every signal), and ``LD_PRELOAD`` (Go
 programs do not call the C library).
+
+A process that starts programs as its children needs no helper: it answers them itself (`answer_syncs`).
 """
 
 from __future__ import annotations
@@ -22,6 +24,8 @@ import socket
 import time
 import traceback
 from typing import NoReturn
+
+import trio
 
 from ha.world.real import seccomp
 from ha.world.real.disk import DiskFaults
@@ -46,6 +50,29 @@ def intercept_syncs(zygote: socket.socket, disturbances: ProcessDisturbances, fa
         finally:
             os._exit(1)
     os.close(notifications)
+
+
+async def answer_syncs(faults: DiskFaults, *, task_status: trio.TaskStatus[None]) -> None:
+    """Apply disk faults to the syncs of all children that this process starts from now on.
+
+    This process must never sync a file afterwards. Raises OSError at the start if the kernel does not support it.
+    """
+
+    async def answer(call: seccomp.Call) -> None:
+        try:
+            await faults.before_sync(grows=False)
+        except OSError as error:
+            seccomp.respond(notifications, call.id, error.errno or errno.EIO)
+        else:
+            seccomp.respond(notifications, call.id)
+
+    notifications = seccomp.intercept("fsync", "fdatasync")
+    task_status.started()
+    async with trio.open_nursery() as nursery:
+        while True:
+            await trio.lowlevel.wait_readable(notifications)
+            if call := seccomp.receive(notifications):
+                nursery.start_soon(answer, call)
 
 
 class _Helper:

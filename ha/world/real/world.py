@@ -97,6 +97,10 @@ class RealWorld:
     def outside(self, ip: str) -> str:
         return ip
 
+    def disk_path(self, node: str, process: str) -> Path:
+        """Return the directory that holds the disk of a process."""
+        return self._directory / "disks" / node / process
+
     def authority(self, name: str) -> Authority:
         """Raises OSError."""
         from ha.world.real.authority import FileAuthority  # noqa: PLC0415  (the zygote must not load `cryptography`)

@@ -14,7 +14,7 @@ from typing import NoReturn
 from ha.world.real import linux
 from ha.world.real.namespaces.refusals import step
 
-MOUNT, UTS, USER, PID, NET = 0x20000, 0x4000000, 0x10000000, 0x20000000, 0x40000000
+MOUNT, UTS, IPC, USER, PID, NET = 0x20000, 0x4000000, 0x8000000, 0x10000000, 0x20000000, 0x40000000
 CAP_NET_ADMIN, CAP_NET_RAW = 12, 13
 
 _PR_SET_PDEATHSIG, _PR_SET_TIMERSLACK, _PR_SET_NO_NEW_PRIVS, _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 1, 29, 38, 47, 2
@@ -63,8 +63,14 @@ def _enter_user_namespace() -> None:
         with step("create a user namespace"):
             unshare(USER)
     with step("map the user into the user namespace"):
-        for name, text in (("setgroups", "deny"), ("gid_map", f"{gid} {gid} 1"), ("uid_map", f"{uid} {uid} 1")):
-            Path("/proc/self", name).write_text(text, encoding="ascii")
+        map_user(uid, gid, outside=(uid, gid))
+
+
+def map_user(uid: int, gid: int, *, outside: tuple[int, int]) -> None:
+    """Set the ids of this process in the user namespace that it has just created."""
+    files = {"setgroups": "deny", "gid_map": f"{gid} {outside[1]} 1", "uid_map": f"{uid} {outside[0]} 1"}
+    for name, text in files.items():
+        Path("/proc/self", name).write_text(text, encoding="ascii")
 
 
 def _enter_with_all_users() -> bool:
@@ -131,6 +137,10 @@ def forbid_new_privileges() -> None:
 
 def bind_mount(source: Path, target: Path) -> None:
     _call("mount", bytes(source), bytes(target), None, ctypes.c_ulong(_MS_BIND), None)
+
+
+def mount_tmpfs(target: Path) -> None:
+    _call("mount", b"tmpfs", bytes(target), b"tmpfs", ctypes.c_ulong(0), None)
 
 
 def unmount(target: Path) -> None:

@@ -12,7 +12,8 @@ blocks on a connection. It queues what a client does not read, and drops the cli
 paused process, so that a paused node starts nothing.
 
 A process adopts the orphans among its descendants. So an orphan reaches the zygote only when its process has exited,
-and the zygote kills it. On a network of namespaces, an `Enclosure` surrounds the zygote and all processes.
+and the zygote kills it. The supervisor learns of an exit when these orphans are gone, so that a restarted program
+finds its ports and locks free. On a network of namespaces, an `Enclosure` surrounds the zygote and all processes.
 
 After a `Close` request, or when the supervisor's connection ends, the zygote kills all process groups, reaps them and
 exits. When the zygote itself is killed, the kernel kills its children (`ha.world.real.lifeline`).
@@ -48,6 +49,7 @@ from ha.world.real.zygote.signals import PendingSignal, children, descendants
 from ha.world.real.zygote.throttles import Throttles
 
 _STDERR = 2
+_POLL_S = 0.002
 
 
 class _Closed(Exception):  # noqa: N818  (leaves the loop)
@@ -79,6 +81,9 @@ class Zygote:
         self._table = ProcessTable(setup.nodes)
         self._selector = selectors.DefaultSelector()
         self._signals: list[tuple[Connection, PendingSignal]] = []
+        self._exits: list[protocol.Exited] = []
+        """Those that the supervisor has not been sent yet."""
+        self._has_orphans = False
         self._shared = SharedMemory(setup.nodes)
         self._active: list[protocol.ActiveDisturbance] = []
         self._clocks: dict[str, protocol.ClockError] = {}
@@ -103,7 +108,10 @@ class Zygote:
         signal.set_wakeup_fd(self._wake.fileno(), warn_on_full_buffer=False)
         try:
             while True:
-                for key, _ in self._selector.select(self._throttles.enforce()):
+                wait_s = self._throttles.enforce()
+                if any(pending.needs_polling for _, pending in self._signals):
+                    wait_s = min(wait_s or _POLL_S, _POLL_S)
+                for key, _ in self._selector.select(wait_s):
                     if key.data is None:
                         self._wakeup.recv(4096)
                     else:
@@ -275,21 +283,25 @@ class Zygote:
             targets={name: info.pid for name, info in targets.items()},
             group=node.group if is_whole_node else None,
         )
-        self._send_signal(node, targets, request.signal, is_whole_node=is_whole_node)
+        pending.descendants = self._send_signal(node, targets, request.signal, is_whole_node=is_whole_node)
         if not request.observe:
             return protocol.SignalSent(request.id, {})
         self._signals.append((connection, pending))
         return None
 
-    def _send_signal(self, node: Node, targets: dict[str, ProcessInfo], name: Signal, *, is_whole_node: bool) -> None:
+    def _send_signal(self, node: Node, targets: dict[str, ProcessInfo], name: Signal, *, is_whole_node: bool) -> int:
+        """Returns the number of descendants that were signalled, too."""
         number = SIGNALS[name]
         if is_whole_node and name == "kill" and self._enclosure:
             self._enclosure.power_off(node.name)  # first, so that no peer learns that its connections have ended
         node.is_shutting_down |= is_whole_node and name == "terminate"
-        if name != "terminate":  # a container terminates its commands itself
-            for pid in [pid for info in targets.values() for pid in descendants(info.pid)]:
-                with suppress(ProcessLookupError):
-                    os.kill(pid, number)
+        # A process terminates its descendants itself.
+        below = [] if name == "terminate" else [pid for info in targets.values() for pid in descendants(info.pid)]
+        # Kill the parents first, or one could exit by itself because its child has died.
+        parents = [info.pid for info in targets.values()] if name == "kill" else []
+        for pid in (*parents, *below):
+            with suppress(ProcessLookupError):
+                os.kill(pid, number)
         if is_whole_node:
             assert node.group is not None, node
             os.killpg(node.group, number)
@@ -305,6 +317,7 @@ class Zygote:
                     target.pause()
                 case "resume":
                     target.resume()
+        return len(below)
 
     def _reap(self) -> None:
         """Collect exited processes, and notify the supervisor and the other processes of their node."""
@@ -328,9 +341,11 @@ class Zygote:
                 code=code if code >= 0 else None,
                 signal=-code if code < 0 else None,
             )
-            neighbours = [self._connections[neighbour.pid] for neighbour in node.processes.values()]
-            for connection in (self._supervisor, *neighbours):
-                connection.send(protocol.Exited(node.name, exited))
+            self._exits.append(protocol.Exited(node.name, exited))
+            for neighbour in node.processes.values():
+                self._connections[neighbour.pid].send(self._exits[-1])
+        while self._exits and not self._has_orphans:
+            self._supervisor.send(self._exits.pop(0))
 
     @property
     def _switch_pid(self) -> int | None:
@@ -338,9 +353,10 @@ class Zygote:
 
     def _kill_orphans(self) -> None:
         """Their children become orphans in turn."""
-        for pid in children(os.getpid()):
-            if pid not in self._table and pid != self._switch_pid:
-                os.kill(pid, signal.SIGKILL)
+        orphans = [pid for pid in children(os.getpid()) if pid not in self._table and pid != self._switch_pid]
+        self._has_orphans = bool(orphans)
+        for pid in orphans:
+            os.kill(pid, signal.SIGKILL)
 
     def _power_off_if_halted(self, node: Node) -> None:
         if self._enclosure and node.has_halted:
@@ -350,7 +366,7 @@ class Zygote:
         """Send the evidence of signals that took effect."""
         still_pending = []
         for connection, pending in self._signals:
-            outcome = pending.outcome()
+            outcome = pending.outcome(has_orphans=self._has_orphans)
             if outcome is not None:
                 connection.send(outcome)
             elif not connection.is_closed:

@@ -1,0 +1,39 @@
+"""Gives a user's program the same surroundings on every machine: an ordinary user, and private shared memory.
+
+PostgreSQL refuses to run as root or without an entry in ``/etc/passwd``, and names its first role after the user. When
+it is killed, it leaves shared memory behind. Private shared memory ends with the last process, as in a power cut.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from pathlib import Path
+
+from ha.world.real.namespaces import syscalls
+from ha.world.real.namespaces.enclosure import forbid_capabilities
+
+USER = "ha"
+SHARED_MEMORY = Path("/dev/shm")  # noqa: S108  (gets a private file system)
+_PASSWD = Path("/etc/passwd")
+_ORDINARY_ID = 1000
+
+
+def become_ordinary_user(home: str, *, private_shm: bool) -> None:
+    """Continue as `USER`, without capabilities. Its files still belong to the user who started ha. Raises OSError.
+
+    Call it in a process of a node, before any thread starts.
+    """
+    real_uid, real_gid = os.geteuid(), os.getegid()
+    uid, gid = (real_uid, real_gid) if real_uid else (_ORDINARY_ID, _ORDINARY_ID)
+    syscalls.unshare(syscalls.MOUNT | syscalls.IPC)
+    with tempfile.NamedTemporaryFile() as passwd:
+        passwd.write(os.fsencode(f"{USER}:x:{uid}:{gid}::{home}:/bin/sh\n") + _PASSWD.read_bytes())  # the first wins
+        passwd.flush()
+        syscalls.bind_mount(Path(passwd.name), _PASSWD)
+    if private_shm and SHARED_MEMORY.is_dir():
+        syscalls.mount_tmpfs(SHARED_MEMORY)
+    if uid != real_uid:
+        syscalls.unshare(syscalls.USER)
+        syscalls.map_user(uid, gid, outside=(real_uid, real_gid))
+    forbid_capabilities()

@@ -1,0 +1,80 @@
+"""The environment of the programs that a System names, and whether this machine has them."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+from ha.spec.problems import Problem, SpecError
+from ha.spec.system import SystemSpec
+from ha.spec.templates import Scope, expand
+
+_INHERITED = (
+    *("HOME", "LANG", "LC_ALL", "TZ", "TMPDIR"),
+    *("JAVA_HOME", "LD_LIBRARY_PATH", "PYTHONPATH", "VIRTUAL_ENV", "CONDA_PREFIX"),
+)
+"""Others would make runs differ between machines: proxies, and variables that configure etcd or PostgreSQL."""
+_SBIN = ("/usr/local/sbin", "/usr/sbin", "/sbin")
+"""Distributions install servers here, even if the PATH of unprivileged users does not include it."""
+_UNKNOWN = "\0"
+"""Stands for values that exist only in a run."""
+
+
+def base_environment() -> dict[str, str]:
+    """Return the environment to which a role adds its own variables."""
+    directories = [str(Path(directory).absolute()) for directory in [*os.get_exec_path(), *_SBIN]]
+    return {
+        **{name: os.environ[name] for name in _INHERITED if name in os.environ},
+        "PATH": os.pathsep.join(dict.fromkeys(directories)),
+        "USER": "ha",
+        "LOGNAME": "ha",
+        "PYTHONUNBUFFERED": "1",  # or the log of a killed Python program lacks its end
+    }
+
+
+def check_executables(system: SystemSpec, file: Path | str) -> None:
+    """Raise SpecError if a command names a program that is missing. One in ``{data}`` may come from the set-up."""
+    problems = {
+        field: Problem(file=str(file), field=f"{field}[0]", message=missing[0], allowed=missing[1])
+        for field, program, path in _programs(system)
+        if (missing := _describe_missing(program, path, system))
+    }
+    if problems:
+        raise SpecError(list(problems.values()))
+
+
+def _programs(system: SystemSpec) -> Iterator[tuple[str, str, str]]:
+    """Yield the field, the program and the PATH of each command on each node."""
+    addresses, default_path = dict.fromkeys(system.node_roles, _UNKNOWN), base_environment()["PATH"]
+    for node, name in system.node_roles.items():
+        role, scope = system.roles[name], Scope(system, node, addresses, _UNKNOWN)
+        path = expand(role.env["PATH"], scope) if "PATH" in role.env else default_path
+        commands = {
+            "command": role.command,
+            "setup": role.setup,
+            "ready.command": role.ready and role.ready.command,
+            "leader.command": role.leader and role.leader.command,
+        }
+        for field, command in commands.items():
+            if command:
+                yield f"roles.{name}.{field}", expand(command[0], scope), path
+
+
+def _describe_missing(program: str, path: str, system: SystemSpec) -> tuple[str, str] | None:
+    """Return the problem and the remedy, if the program certainly cannot be executed."""
+    if _UNKNOWN in program or ("/" not in program and _UNKNOWN in path):
+        return None
+    is_relative = "/" in program and not program.startswith("/")
+    if not is_relative and shutil.which(program, path=path):
+        return None
+    if not program.startswith("/") and os.path.isfile(Path(system.here, program)):  # noqa: PTH113  (never raises)
+        return f"{program!r} is next to the file, but commands run in {{data}}", f'"{{here}}/{Path(program)}"'
+    if is_relative:
+        return None
+    if "/" not in program:
+        hint = "; each argument is an item of the list" if " " in program else ""
+        return f"no program {program!r} is on the PATH{hint}", "an installed program, or the path of one"
+    problem = "is not executable" if os.path.isfile(program) else "does not exist"  # noqa: PTH113
+    return f"the file {program} {problem}", "an executable file (`chmod +x`), or its interpreter as the first item"
