@@ -18,7 +18,6 @@ from ha.cli.interrupts import InterruptedByUserError, is_interrupt, run_interrup
 from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
 from ha.cli.topology_options import topology_words
-from ha.cluster.system import KUBERNETES
 from ha.concurrency import background
 from ha.experiment import processes
 from ha.experiment.recording import Listener
@@ -29,7 +28,8 @@ from ha.live.watched_run import watch
 from ha.report.directory import write
 from ha.report.progress import Progress, SimulationProgress
 from ha.spec import Scenario
-from ha.system import NotReadyError
+from ha.system import NotReadyError, StartFailedError
+from ha.systems import system_of
 from ha.workload import NotSetUpError
 from ha.world.real.zygote.client import WorldLostError
 from ha.world.real.zygote.process import LeftoverError
@@ -63,14 +63,15 @@ def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_wat
                 if is_watched:
                     listener = await nursery.start(watch, spec, directory, progress, _show_address)
                 done = await processes.run_scenario(
-                    KUBERNETES, spec, seed=seed, directory=directory, listener=listener, repeat=repeat
+                    system_of(spec.topology), spec, seed=seed, directory=directory, listener=listener, repeat=repeat
                 )
         return done
 
     try:
         return run_interruptible(work)
     except (NotReadyError, NotSetUpError, WorldLostError, LeftoverError) as error:
-        raise CommandError(f"{error}\n    logs: {directory / 'logs'}", errors.INCONCLUSIVE) from error
+        code = errors.BAD_INPUT if isinstance(error, StartFailedError) else errors.INCONCLUSIVE
+        raise CommandError(f"{error}\n    logs: {directory / 'logs'}", code) from error
     except InterruptedByUserError as error:
         raise CommandError(f"{error}; recorded so far: {directory}", errors.INTERRUPTED) from error
 
@@ -87,7 +88,9 @@ def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> R
     """
     try:
         with SimulationProgress(progress_console(), load_s=spec.experiment.duration_s) as progress:
-            done, _ = run_scenario(KUBERNETES, spec, seed=seed, directory=directory, listener=progress, repeat=repeat)
+            done, _ = run_scenario(
+                system_of(spec.topology), spec, seed=seed, directory=directory, listener=progress, repeat=repeat
+            )
     except (EscapeError, HungError) as error:
         message = f"{error}\n    this is not a verdict on the claim; logs: {directory / 'logs'}"
         raise CommandError(message, errors.INCONCLUSIVE) from error

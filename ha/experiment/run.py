@@ -30,7 +30,7 @@ from ha.history.result import ArrivalCounts, NodeRecord
 from ha.spec import Experiment, Scenario
 from ha.spec.comparison import SettlingExperiment
 from ha.spec.vocabulary import NetworkName
-from ha.system import NotReadyError, Running, System, bring_up
+from ha.system import NotReadyError, Running, StartFailedError, System, bring_up
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
 from ha.world import Host, World
 from ha.world.real.machine_load import sample_timers
@@ -111,7 +111,7 @@ async def execute(
                 running = system.deploy(world, topology, str(seed), [scenario.experiment])
                 observed = await _Run(running, scenario, recording, begin_faults).run()
     except (NotReadyError, NotSetUpError) as error:
-        busy = environment.excessive_load() if is_real_time else None
+        busy = environment.excessive_load() if is_real_time and not isinstance(error, StartFailedError) else None
         if busy is None:
             raise
         raise type(error)(f"the machine is too busy ({busy}): {error}") from error

@@ -7,7 +7,7 @@ start       the one way to start a system: `bring_up`
 """
 
 from ha.system.protocols import EventLog, Findings, NoLeaderSeenError, Running, Selection, Sighting, System
-from ha.system.start import NotReadyError, bring_up, poll_ready
+from ha.system.start import NotReadyError, StartFailedError, bring_up, poll_ready
 from ha.system.supervisor import NodePlan, Supervisor
 
 __all__ = [
@@ -19,6 +19,7 @@ __all__ = [
     "Running",
     "Selection",
     "Sighting",
+    "StartFailedError",
     "Supervisor",
     "System",
     "bring_up",

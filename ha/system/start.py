@@ -23,6 +23,10 @@ class NotReadyError(Exception):
     """The system was not ready in time. The message lists what was missing."""
 
 
+class StartFailedError(NotReadyError):
+    """A program that the user named exits instead of serving. Waiting longer would not help."""
+
+
 @asynccontextmanager
 async def bring_up(
     running: Running,

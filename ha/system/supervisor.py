@@ -115,13 +115,18 @@ class Supervisor:
         """Report whether the system ended a process because it did not respond, and starts another."""
         return False
 
+    def restarts(self, node: str, end: ProcessExit) -> bool:  # noqa: ARG002  (for systems that override it)
+        """Decide whether to restart the first process of a node that is on. Called once for each of its exits."""
+        return True
+
     async def supervise(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Restart the first process of a node when it exits, after the configured back-off."""
         exits = self.world.exits()
         task_status.started()
         async with trio.open_nursery() as nursery:
             async for node, exited in exits:
-                if node in self.nodes and exited.name == self.nodes[node].process and node not in self._off:
+                is_first = node in self.nodes and exited.name == self.nodes[node].process
+                if is_first and node not in self._off and self.restarts(node, exited):
                     nursery.start_soon(self._restart, node)
 
     async def _restart(self, node: str) -> None:

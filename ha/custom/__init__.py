@@ -1,0 +1,10 @@
+"""Runs the system that a user describes in a file (`ha.spec.system`), on the network of namespaces.
+
+system      the `System` and its `Running`: readiness, and the errors of programs that do not start
+plan        expands the templates of each node
+node        the process of a node: set-up, the program, probes that are commands
+supervisor  restart policies, and the exits of programs
+probes      one probe of one node
+view        all probes: observation, and the targets leader and followers
+clients     the client of each kind of system; `workloads` drives them, and `promises` checks the result
+"""

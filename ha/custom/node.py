@@ -1,0 +1,138 @@
+"""The process of one node: prepares the data directory, runs the user's program, and exits as that program did.
+
+Its disk holds ``data/``, which is ``{data}`` and the working directory, and a mark that the set-up has finished. The
+mark is outside ``data/``, because programs such as initdb need an empty directory. Without the mark, the set-up starts
+again from nothing: after a wipe, and after a fault that interrupted it.
+
+The process also runs the probes that are commands, on request at `PROBE_PORT`. So they see the node's network.
+"""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import msgspec
+import trio
+
+from ha.concurrency import background
+from ha.http import Request, Response
+from ha.http import serve as serve_http
+from ha.world import Host
+from ha.world.real.disk import RealDisk
+from ha.world.real.namespaces.identity import SHARED_MEMORY, become_ordinary_user
+from ha.world.real.process_tree import ProcessTree, exit_like, open_process_tree
+from ha.world.real.sync_interception import answer_syncs
+
+PROGRAM = f"{__name__}:serve"
+DATA = "data"
+SET_UP_MARK = "set-up"
+PROBE_PORT = 64999
+COMMAND_TIMEOUT_S = 5.0
+_CANNOT_EXECUTE = 127
+"""The exit code of a shell in that case."""
+
+
+class Config(msgspec.Struct, frozen=True, kw_only=True):
+    """A role on one node, with all placeholders expanded. `disk`, `here`: absolute paths."""
+
+    disk: str
+    here: str
+    command: list[str]
+    env: dict[str, str]
+    files: dict[str, str]
+    setup: list[str] | None
+    probes: dict[str, list[str]]
+    """The commands of probes, by the path that runs them."""
+    stop_signal: str
+    disk_faults: bool
+
+
+class CommandResult(msgspec.Struct, frozen=True):
+    """The response to a request for a probe. `status`: the exit code, or the negated number of a signal."""
+
+    status: int
+    stdout: bytes
+    stderr: bytes
+
+
+async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+    """Run the program until it exits. Cancellation sends it the stop signal, and waits for it."""
+    data = Path(config.disk, DATA)
+    needs_machine_shm = any(Path(path).is_relative_to(SHARED_MEMORY) for path in (config.disk, config.here))
+    become_ordinary_user(config.env.get("HOME", "/"), private_shm=not needs_machine_shm)
+    stopping = trio.CancelScope()
+
+    async def stop_when_cancelled() -> None:
+        try:
+            await trio.sleep_forever()
+        finally:
+            stopping.cancel()
+
+    task_status.started()
+    async with background(stop_when_cancelled):
+        with trio.CancelScope(shield=True):  # a program that stops still syncs its files
+            async with open_process_tree(config.env, data) as tree, background() as services:
+                await _start_services(host, config, tree, services)
+                status = await _run_program(host, config, tree, stopping)
+            exit_like(status)
+
+
+async def _start_services(host: Host, config: Config, tree: ProcessTree, services: trio.Nursery) -> None:
+    async def run_probe(request: Request) -> Response:
+        if request.path not in config.probes:
+            return Response(404)
+        with trio.move_on_after(COMMAND_TIMEOUT_S):
+            try:
+                result = CommandResult(*await tree.capture(config.probes[request.path]))
+            except OSError as error:
+                result = CommandResult(_CANNOT_EXECUTE, b"", str(error).encode(errors="replace"))
+            return Response(200, msgspec.json.encode(result))
+        return Response(504)
+
+    if config.disk_faults:
+        assert isinstance(host.disk, RealDisk), "a user's system runs only in the real world"
+        try:
+            await services.start(answer_syncs, host.disk.faults)
+        except OSError as error:
+            host.log("faults cannot reach the disk of this program", error=str(error))
+    if config.probes:
+        await services.start(serve_http, await host.net.listen(PROBE_PORT), run_probe)
+
+
+async def _run_program(host: Host, config: Config, tree: ProcessTree, stopping: trio.CancelScope) -> int:
+    """Returns the status of the program, or that of a set-up that failed."""
+    program = None
+    try:
+        with stopping:
+            if status := await _set_up(config, tree):
+                return status
+            program = tree.start(config.command)
+            return await tree.wait_daemon(program)
+    except OSError as error:
+        host.log(f"cannot start: {error}")
+        return _CANNOT_EXECUTE
+    return 0 if program is None else await tree.stop(program, config.stop_signal)
+
+
+async def _set_up(config: Config, tree: ProcessTree) -> int:
+    """Fill the data directory, unless that is done. Returns the status of the set-up command. Raises OSError."""
+    mark = Path(config.disk, SET_UP_MARK)
+    if mark.exists():  # noqa: ASYNC240  (no other task has work yet)
+        return 0
+    _write_files(Path(config.disk, DATA), config.files)
+    if config.setup is not None:
+        if status := await tree.wait(tree.start(config.setup)):
+            return status
+        await tree.kill_all()
+    mark.write_text("The set-up of this node has finished.\n", encoding="ascii")  # noqa: ASYNC240
+    return 0
+
+
+def _write_files(data: Path, files: dict[str, str]) -> None:
+    if data.exists():
+        shutil.rmtree(data)
+    data.mkdir(mode=0o700, parents=True)  # PostgreSQL requires this mode
+    for name, text in files.items():
+        (data / name).parent.mkdir(parents=True, exist_ok=True)
+        (data / name).write_text(text, encoding="utf-8")

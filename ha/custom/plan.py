@@ -1,0 +1,55 @@
+"""Turns the roles of a System into the nodes that the supervisor boots."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from ha.custom.node import DATA, PROGRAM, Config
+from ha.spec.system import Probe, SystemSpec
+from ha.spec.templates import Scope, expand
+from ha.system import NodePlan
+from ha.world.real.system_programs import base_environment
+from ha.world.real.world import RealWorld
+
+
+def scope_of(world: RealWorld, system: SystemSpec, node: str) -> Scope:
+    addresses = {name: world.address(name) for name in system.node_roles}
+    return Scope(system, node, addresses, str(world.disk_path(node, system.node_roles[node]) / DATA))
+
+
+def plan_node(scope: Scope, *, disk_faults: bool) -> NodePlan:
+    name = scope.system.node_roles[scope.node]
+    role = scope.system.roles[name]
+    probes = {"/ready": role.ready, "/leader": role.leader}
+    config = Config(
+        disk=str(Path(scope.data).parent),
+        here=scope.system.here,
+        command=_expand_all(role.command, scope),
+        env=base_environment() | {key: expand(value, scope) for key, value in role.env.items()},
+        files={path: expand(text, scope) for path, text in role.files.items()},
+        setup=role.setup and _expand_all(role.setup, scope),
+        probes={path: _expand_all(probe.command, scope) for path, probe in probes.items() if probe and probe.command},
+        stop_signal=role.stop_signal,
+        disk_faults=disk_faults,
+    )
+    return NodePlan(
+        name=scope.node,
+        role=name,
+        address=scope.addresses[scope.node],
+        process=name,
+        program=PROGRAM,
+        config=msgspec.json.encode(config),
+        components=[name],
+    )
+
+
+def expand_probe(probe: Probe, scope: Scope) -> Probe:
+    """Expand all fields but the command, which the node has."""
+    texts = {name: getattr(probe, name) for name in ("send", "http", "pointer", "equals", "contains")}
+    return msgspec.structs.replace(probe, **{name: text and expand(text, scope) for name, text in texts.items()})
+
+
+def _expand_all(words: list[str], scope: Scope) -> list[str]:
+    return [expand(word, scope) for word in words]

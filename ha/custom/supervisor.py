@@ -1,0 +1,112 @@
+"""The init system of the nodes of a user's system: restart policies, and what it knows about programs that exit."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from math import inf
+
+import trio
+
+from ha.custom.node import SET_UP_MARK
+from ha.custom.probes import describe_status
+from ha.spec.system import SystemSpec
+from ha.system import NodePlan, Supervisor
+from ha.world import Evidence, HoldKind, ProcessExit, ProcessInfo, Signal
+from ha.world.real.world import RealWorld
+
+_BACKOFF_S = 0.5
+_STOP_GRACE_MIN_S = 5.0
+"""A database writes a checkpoint before it exits."""
+_LOG_LINES = 15
+_LINE_CHARACTERS = 300
+_OWN_LINE = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z process (started|ended) .*\n")
+
+
+class SystemSupervisor(Supervisor):
+    """A process that a fault has ended starts again whatever the restart policy says: that is how the fault ends."""
+
+    def __init__(self, world: RealWorld, system: SystemSpec, nodes: Mapping[str, NodePlan]) -> None:
+        super().__init__(world, nodes, backoff_s=_BACKOFF_S, backoff_max_s=_BACKOFF_S)
+        self._system = system
+        self._marks = {node: world.disk_path(node, plan.process) / SET_UP_MARK for node, plan in nodes.items()}
+        self._signalled: set[str] = set()
+        """Nodes whose process a fault is ending."""
+        self._probing: defaultdict[str, set[trio.CancelScope]] = defaultdict(set)
+        self.exits: dict[str, list[str]] = {node: [] for node in nodes}
+        """For each node, a description of the exits that no fault has asked for."""
+        self.given_up: set[str] = set()
+        """Nodes whose process has exited, and is not restarted."""
+
+    def is_on(self, node: str) -> bool:
+        return node not in self._off
+
+    def is_set_up(self, node: str) -> bool:
+        return self._marks[node].exists()
+
+    def held_as(self, node: str) -> HoldKind | None:
+        """Return how a fault keeps the process of a node from running."""
+        kinds: tuple[HoldKind, ...] = ("down", "paused")
+        return next((kind for kind in kinds if self._holds[node].keep(kind, self.nodes[node].process)), None)
+
+    @contextmanager
+    def until_held(self, node: str) -> Iterator[None]:
+        """Cancel the body when a fault pauses the node or takes it down. It would only wait for its timeout."""
+        with trio.CancelScope() as scope:
+            self._probing[node].add(scope)
+            try:
+                yield
+            finally:
+                self._probing[node].remove(scope)
+
+    async def hold(self, kind: HoldKind, node: str, process: str | None) -> None:
+        for scope in self._probing[node]:
+            scope.cancel()
+        await super().hold(kind, node, process)
+
+    async def boot(self, node: str) -> ProcessInfo:
+        self.given_up.discard(node)
+        self._signalled.discard(node)
+        return await super().boot(node)
+
+    async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
+        if signal in ("kill", "terminate"):
+            await self._expect_exit(node)
+        return await super().signal(node, signal, process=process)
+
+    async def shut_down(self, node: str, *, process: str | None = None, grace_s: float = inf) -> Evidence:
+        await self._expect_exit(node)
+        evidence = await super().shut_down(node, process=process, grace_s=max(grace_s, _STOP_GRACE_MIN_S))
+        sent = self._system.roles[self.nodes[node].role].stop_signal
+        return {**evidence, "signal": sent} if evidence["signal"] == "SIGTERM" else evidence
+
+    async def _expect_exit(self, node: str) -> None:
+        if await self.world.processes(node):
+            self._signalled.add(node)
+
+    def restarts(self, node: str, end: ProcessExit) -> bool:
+        if node in self._signalled:
+            self._signalled.remove(node)
+            return True
+        policy = self._system.roles[self.nodes[node].role].restart
+        what = "program" if self.is_set_up(node) else "set-up"
+        status = describe_status(-end.signal if end.signal else end.code or 0)
+        self.exits[node].append(f"the {what} of {node} ended with {status}")
+        if policy == "never" or (policy == "on-failure" and end.code == 0):
+            self.given_up.add(node)
+        return node not in self.given_up
+
+    def log_end(self, node: str) -> str:
+        """Return the last lines of the latest start of a node that wrote any, as a paragraph of an error message."""
+        text, _ = self.world.read_log(node, self.nodes[node].process, 0)
+        starts = [part for part in _OWN_LINE.split(text)[::2] if part.strip()]
+        if not starts:
+            return f"\n    the log of {node} is empty"
+        lines = [_printable(line[:_LINE_CHARACTERS]) for line in starts[-1].rstrip().split("\n")[-_LOG_LINES:]]
+        return f"\n    the log of {node} ends with:" + "".join(f"\n      {line}" for line in lines)
+
+
+def _printable(line: str) -> str:
+    return "".join(c if c.isprintable() or c == "\t" else ascii(c)[1:-1] for c in line.removesuffix("\r"))

@@ -1,0 +1,143 @@
+"""A user's file as a `ha.system.System`, and its running nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+
+import trio
+
+from ha.custom.node import PROGRAM
+from ha.custom.plan import plan_node, scope_of
+from ha.custom.supervisor import SystemSupervisor
+from ha.custom.view import View, pause_s
+from ha.history import Operation
+from ha.spec import Experiment, Scenario, Topology
+from ha.spec.faults import FAULT_KINDS
+from ha.spec.system import SystemSpec
+from ha.system import EventLog, Findings, NotReadyError, StartFailedError, Supervisor, System
+from ha.workload import Context, Driver
+from ha.world import Credentials, Host, Random, World
+from ha.world.real.world import RealWorld
+
+_POLL_S = 0.1
+_STARTS = 3
+_STARTS_WHILE_OTHERS_START = 20
+"""How often a program may exit before the system is ready. It may need another role, which is still starting."""
+
+
+class RunningSystem:
+    """The nodes of a user's system. See `ha.system.Running` for the methods."""
+
+    credentials: Mapping[int, Credentials] = {}
+
+    def __init__(self, world: RealWorld, system: SystemSpec, *, disk_faults: bool) -> None:
+        self._system = system
+        self._scopes = {node: scope_of(world, system, node) for node in system.node_roles}
+        plans = {node: plan_node(scope, disk_faults=disk_faults) for node, scope in self._scopes.items()}
+        self._nodes = SystemSupervisor(world, system, plans)
+        self._running_since: dict[str, tuple[int, float]] = {}
+        self._was_ready = False
+        self.supervisor: Supervisor = self._nodes
+        self.ready_limit_s = system.ready_within_s
+
+    def view(self, host: Host) -> View:
+        return View(host, self._system, self._nodes, self._scopes, self._running_since)
+
+    def driver(self, context: Context) -> Driver:
+        from ha.custom import workloads  # noqa: PLC0415
+
+        async def leaders() -> list[str]:
+            role = self._system.leader_role
+            if role is None:
+                return []
+            async with self._nodes.world.client("leaders") as host:  # faults may cut off the host of the load
+                return await self.view(host).claimants(role)
+
+        return workloads.driver(context, workloads.Deployment(self._nodes.world, self._system, leaders))
+
+    async def observe(self, host: Host, log: EventLog, poll_s: float) -> None:
+        await self.view(host).observe(log, poll_s)
+
+    async def probe_core(self, host: Host, log: EventLog, core: Collection[str]) -> tuple[list[str], bool]:  # noqa: ARG002  (the protocol)
+        return _describe(await self.view(host).unready(sorted(core))), True
+
+    async def inspect(self, host: Host, log: EventLog, experiment: Experiment, reads: Sequence[Operation]) -> None:
+        """The final reads of the clients are all that the checkers need."""
+
+    async def wait_ready(
+        self, host: Host, *, timeout_s: float, on_wait: Callable[[str], None] = lambda _missing: None
+    ) -> None:
+        """Wait until every node that is on passes its probe, and each role with a leader probe has exactly one leader.
+
+        Raises NotReadyError with the end of a log, and StartFailedError if a program fails at the first start.
+        """
+        view, roles = self.view(host), self._system.roles
+        led = [name for name, role in roles.items() if role.leader is not None]
+        period_s = max(pause_s(probe, _POLL_S) for role in roles.values() for probe in (role.ready, role.leader))
+        problems, unready = ["no probe has finished"], dict.fromkeys(self._nodes.nodes, "")
+        with trio.move_on_after(timeout_s):
+            while True:
+                unready = await view.unready([node for node in self._nodes.nodes if self._nodes.is_on(node)])
+                self._check_exits(unready)
+                problems = _describe(unready) or [text for role in led if (text := (await view.find_leader(role))[1])]
+                if not problems:
+                    self._was_ready = True
+                    return
+                on_wait(problems[0])
+                await trio.sleep(period_s)
+        node = max(unready or view.voters, key=lambda node: bool(self._nodes.exits[node]))
+        problems += self._nodes.exits[node][-1:]
+        raise NotReadyError(f"not ready after {timeout_s:g} s: {'; '.join(problems)}{self._nodes.log_end(node)}")
+
+    def _check_exits(self, unready: Collection[str]) -> None:
+        """Raise if waiting for these nodes is pointless."""
+        nodes, roles = self._nodes, self._system.node_roles
+        starting = {roles[node] for node in unready if not nodes.exits[node]}
+        for node in unready:
+            exits = nodes.exits[node]
+            starts = _STARTS_WHILE_OTHERS_START if starting - {roles[node]} else _STARTS
+            if node in nodes.given_up:
+                reason = f"{exits[-1]} (restart: {self._system.roles[roles[node]].restart})"
+            elif not self._was_ready and len(exits) >= starts:
+                reason = f"{exits[-1]} ({len(exits)} attempts)"
+            else:
+                continue
+            raise (NotReadyError if self._was_ready else StartFailedError)(reason + nodes.log_end(node))
+
+
+def _describe(unready: Mapping[str, str]) -> list[str]:
+    return [f"{node} is not ready ({reason})" for node, reason in unready.items()]
+
+
+class _Custom:
+    programs: Collection[str] = (PROGRAM,)
+
+    @property
+    def checkers(self):  # noqa: ANN202
+        from ha.custom.promises import CHECKERS  # noqa: PLC0415
+
+        return CHECKERS
+
+    def deploy(
+        self,
+        world: World,
+        topology: Topology,
+        name: str,  # noqa: ARG002  (the protocol)
+        experiments: Sequence[Experiment] | None,
+    ) -> RunningSystem:
+        assert topology.system is not None, "see ha.systems"
+        assert isinstance(world, RealWorld), "ha.spec refuses to simulate a user's programs"
+        disk_faults = experiments is None or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults)
+        return RunningSystem(world, topology.system, disk_faults=disk_faults)
+
+    def instrument(
+        self,
+        scenario: Scenario,  # noqa: ARG002  (the protocol)
+        findings: Findings,  # noqa: ARG002
+        random: Callable[[], Random],  # noqa: ARG002
+    ) -> AbstractContextManager[object]:
+        return nullcontext()
+
+
+CUSTOM: System = _Custom()

@@ -1,0 +1,143 @@
+"""Queries the nodes of a user's system: which are ready, and which claim to lead."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+import trio
+
+from ha.concurrency import gather
+from ha.custom.plan import expand_probe
+from ha.custom.probes import ProbeResult, run_probe
+from ha.custom.supervisor import SystemSupervisor
+from ha.history import LeaderClaim, NodeReady
+from ha.spec.system import Probe, SystemSpec
+from ha.spec.targets import Targets, system_selectors
+from ha.spec.templates import Scope
+from ha.system import EventLog, NoLeaderSeenError
+from ha.world import Host
+
+_TIMEOUT_MIN_S = 1.0
+_LEADER_WITHIN_S = 10.0
+_LEADER_PERIOD_S, _READY_PERIOD_S, _COMMAND_PERIOD_S = 0.1, 0.25, 0.5
+"""The shortest pauses between two probes of a node. They must not load the system."""
+_STEADY_S = 1.0
+"""A node without a readiness probe is ready when its program has run for this long."""
+
+
+def pause_s(probe: Probe | None, network_s: float) -> float:
+    """Return the pause after a probe. `network_s`: that after one that starts no process."""
+    return max(network_s, _COMMAND_PERIOD_S) if probe is not None and probe.command else network_s
+
+
+class View:
+    """Probes the nodes from a host. Implements `ha.system.Selection`.
+
+    `running_since`: for nodes without a readiness probe, the pid and when it was first seen. All views share it.
+    """
+
+    def __init__(
+        self,
+        host: Host,
+        system: SystemSpec,
+        supervisor: SystemSupervisor,
+        scopes: Mapping[str, Scope],
+        running_since: dict[str, tuple[int, float]],
+    ) -> None:
+        self._host, self._system, self._supervisor, self._scopes = host, system, supervisor, scopes
+        self._running_since = running_since
+        self._roles = system.node_roles
+        self.voters: Collection[str] = system.names(system.leader_role or system.client_role)
+
+    async def select(self, select: str) -> list[str]:
+        return await Targets(self._supervisor.nodes, system_selectors(self._system)).select(select, self._wait_leader)
+
+    async def claimants(self, role: str) -> list[str]:
+        """Return the nodes of a role that claim to lead now."""
+        nodes = self._system.names(role)
+        return [node for node, claim in zip(nodes, await gather(self._leads, nodes), strict=True) if claim.passed]
+
+    async def unready(self, nodes: Collection[str]) -> dict[str, str]:
+        """Return the nodes that are not ready, each with the reason."""
+        results = await gather(self._is_ready, nodes)
+        return {node: result.reason for node, result in zip(nodes, results, strict=True) if not result.passed}
+
+    async def find_leader(self, role: str) -> tuple[str | None, str]:
+        """Return the only node of a role that claims to lead, or else None and the reason."""
+        nodes = self._system.names(role)
+        claims = dict(zip(nodes, await gather(self._leads, nodes), strict=True))
+        claimants = [node for node, claim in claims.items() if claim.passed]
+        if len(claimants) == 1:
+            return claimants[0], ""
+        if claimants:
+            return None, f"several nodes claim to lead: {', '.join(claimants)}"
+        example = min(nodes, key=lambda node: claims[node].passed is None)
+        return None, f"no {role} claims to lead ({example}: {claims[example].reason})"
+
+    async def observe(self, log: EventLog, poll_s: float) -> None:
+        """Record the first result of each probe, and every change. A node that hangs delays no other."""
+        async with trio.open_nursery() as nursery:
+            for node, role in self._roles.items():
+                nursery.start_soon(self._observe_readiness, node, log, poll_s)
+                if self._system.roles[role].leader is not None:
+                    nursery.start_soon(self._observe_claims, node, log, poll_s)
+
+    async def _observe_readiness(self, node: str, log: EventLog, poll_s: float) -> None:
+        recorded = None
+        while True:
+            result = await self._is_ready(node)
+            if bool(result.passed) != recorded:
+                recorded = bool(result.passed)
+                log.event(NodeReady(at_s=log.now_s(), node=node, ready=recorded, reason=result.reason))
+            await trio.sleep(pause_s(self._system.ready_probe(self._roles[node]), max(poll_s, _READY_PERIOD_S)))
+
+    async def _observe_claims(self, node: str, log: EventLog, poll_s: float) -> None:
+        role, recorded = self._roles[node], None
+        while True:
+            leads = (await self._leads(node)).passed
+            if recorded is None or leads != recorded.leads:
+                recorded = LeaderClaim(at_s=log.now_s(), node=node, role=role, leads=leads)
+                log.event(recorded)
+            await trio.sleep(pause_s(self._system.roles[role].leader, max(poll_s, _LEADER_PERIOD_S)))
+
+    async def _wait_leader(self, role: str) -> str:
+        deadline = trio.current_time() + _LEADER_WITHIN_S
+        while True:
+            leader, problem = await self.find_leader(role)
+            if leader is not None:
+                return leader
+            if trio.current_time() >= deadline:
+                raise NoLeaderSeenError(f"no single leader within {_LEADER_WITHIN_S:g} s: {problem}")
+            await trio.sleep(pause_s(self._system.roles[role].leader, _LEADER_PERIOD_S))
+
+    async def _leads(self, node: str) -> ProbeResult:
+        probe = self._system.roles[self._roles[node]].leader
+        assert probe is not None, "ha.spec allows only roles with a leader probe"
+        return await self._probe(node, probe, "leader")
+
+    async def _is_ready(self, node: str) -> ProbeResult:
+        return await self._probe(node, self._system.ready_probe(self._roles[node]), "ready")
+
+    async def _probe(self, node: str, probe: Probe | None, name: str) -> ProbeResult:
+        """A paused node is not probed, because its kernel would still accept connections."""
+        supervisor, scope = self._supervisor, self._scopes[node]
+        if supervisor.is_on(node) and supervisor.held_as(node) is None:
+            if not supervisor.is_set_up(node):
+                return ProbeResult(None, "its set-up has not finished")
+            with supervisor.until_held(node):
+                if probe is None:
+                    return await self._runs_steadily(node)
+                timeout_s = max(_TIMEOUT_MIN_S, self._system.client.timeout_s)
+                return await run_probe(
+                    self._host.net, scope.addresses[node], expand_probe(probe, scope), name, timeout_s
+                )
+        return ProbeResult(None, f"it is {supervisor.held_as(node) or 'down'}")
+
+    async def _runs_steadily(self, node: str) -> ProbeResult:
+        processes = await self._supervisor.world.processes(node)
+        if not processes:
+            return ProbeResult(None, "its program does not run")
+        if node not in self._running_since or self._running_since[node][0] != processes[0].pid:
+            self._running_since[node] = processes[0].pid, trio.current_time()
+        is_steady = trio.current_time() - self._running_since[node][1] >= _STEADY_S
+        return ProbeResult(True) if is_steady else ProbeResult(False, "its program has only just started")
