@@ -12,9 +12,11 @@ from ha.cli.console import show
 from ha.cli.json_output import show_json
 from ha.report.terminal import plain_table
 from ha.spec import Benchmark, Experiment, Topology
-from ha.spec.catalogue import catalogue
+from ha.spec.catalogue import catalogue, kind_in
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.load import load
+
+_KINDS = {"topologies": "topology", "systems": "system", "experiments": "experiment", "benchmarks": "benchmark"}
 
 
 class Item(msgspec.Struct, frozen=True):
@@ -26,10 +28,8 @@ class Item(msgspec.Struct, frozen=True):
 
 def list_catalogue(arguments: argparse.Namespace) -> int:
     """Print the names with one line of description each."""
-    kinds = {"topologies": _files("topologies"), "experiments": _files("chaos"), "benchmarks": _files("benchmarks")}
-    kinds["faults"] = _faults()
-    if arguments.kind is not None:
-        kinds = {arguments.kind: kinds[arguments.kind]}
+    chosen = [*_KINDS, "faults"] if arguments.kind is None else [arguments.kind]
+    kinds = {name: _files(_KINDS[name]) if name in _KINDS else _faults() for name in chosen}
     if arguments.json:
         show_json(kinds)
         return errors.OK
@@ -43,8 +43,8 @@ def list_catalogue(arguments: argparse.Namespace) -> int:
     return errors.OK
 
 
-def _files(folder: str) -> list[Item]:
-    paths = {name: path for name, path in catalogue().items() if path.parent.name == folder}
+def _files(kind: str) -> list[Item]:
+    paths = {name: path for name, path in catalogue().items() if kind_in(path) == kind}
     return [Item(name, _description(load(path))) for name, path in sorted(paths.items())]
 
 

@@ -34,6 +34,7 @@ _COMMANDS = {
     "replay": "ha.cli.replay:replay",
     "check": "ha.cli.check:check",
     "bench": "ha.cli.bench:bench",
+    "init": "ha.cli.init:init",
     "validate": "ha.cli.validate:validate",
     "schema": "ha.cli.schema:schema",
     "install": "ha.cli.install:install",

@@ -53,7 +53,7 @@ def run(arguments: argparse.Namespace) -> int:
 def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scenario:
     """The scenario with the options of the command line. Raises SpecError and CommandError."""
     options = {"world": arguments.world, "seed": arguments.seed, "max_rate_per_s": arguments.max_rate}
-    spec = override(loaded.scenario, **options, **topology_options(arguments))
+    spec = override(loaded.scenario, file=str(arguments.file), **options, **topology_options(arguments))
     check_overridden(spec, loaded)
     if arguments.check_determinism and spec.world != "sim":
         raise CommandError("--check-determinism needs --world sim", errors.BAD_INPUT)

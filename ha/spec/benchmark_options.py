@@ -15,6 +15,7 @@ from ha.spec.limits import check_benchmark
 from ha.spec.model import Topology
 from ha.spec.override import override_topology, without_tls
 from ha.spec.problems import Problem, Problems, SpecError, join_or
+from ha.spec.system_rules import refuse_options
 
 _FIELDS = ("engine", "timings", "behaviour")
 """The options that are also fields of some measures."""
@@ -47,6 +48,7 @@ def with_options(document: Document, options: Mapping[str, Any], **fields: objec
     for field, name in spec.references().items():
         written = document.references[field].spec  # it still has its TLS, which a real API server needs
         assert isinstance(written, Topology)
+        refuse_options(written.system, options, str(document.references[field].path))
         topology = override_topology(written, **options)
         topologies[name] = topology if spec.uses_tls else without_tls(topology)
     implied = {"engine": "etcd", "timings": "upstream"} if options.get("real") else {}

@@ -1,17 +1,22 @@
 """The catalogue: the files that ship with ``ha`` and can be run by name.
 
-In a checkout they are at its root; the installed package carries them inside.
+In a checkout they are at its root; the installed package carries them inside. The folder of the systems also
+holds what they need: programs, experiments, and YAML files of other tools, which are not in the catalogue.
 """
 
 from __future__ import annotations
 
 import importlib.resources
+import re
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from ha.spec.problems import ROOT, Problem, SpecError, closest, nearest
 
 _FOLDERS = {"topologies": "topology", "chaos": "experiment", "benchmarks": "benchmark"}
+SYSTEMS = "systems"
+"""The folder inside ``topologies`` with the examples of users' own systems."""
+_KIND = re.compile(r"^kind: *(System|Topology|Experiment|Scenario)\b", re.MULTILINE)
 _SUGGESTIONS = 5
 
 
@@ -20,7 +25,18 @@ def catalogue() -> dict[str, Path]:
     package = Path(str(importlib.resources.files("ha")))
     roots = [package / "catalogue", package.parent]
     root = next((root for root in roots if (root / "topologies").is_dir()), package.parent)
-    return {file.stem: file for folder in _FOLDERS for file in sorted((root / folder).glob("*.yaml"))}
+    files = [file for folder in _FOLDERS for file in sorted((root / folder).glob("*.yaml"))]
+    examples = [file for file in sorted((root / "topologies" / SYSTEMS).glob("*.yaml")) if kind_in(file)]
+    return {file.stem: file for file in [*files, *examples]}
+
+
+def kind_in(file: Path) -> str | None:
+    """Return the kind of a file of the catalogue in lower case, without loading it. None: it is not a file of ha."""
+    if file.parent.name in _FOLDERS:
+        return _FOLDERS[file.parent.name]
+    text = file.read_text(encoding="utf-8")
+    found = _KIND.search(text)
+    return found[1].lower() if found and re.search(r"^apiVersion: *ha/", text, re.MULTILINE) else None
 
 
 def resolve(
@@ -41,8 +57,8 @@ def resolve(
         return _shorten(known[text])
     if directory:
         return path
-    candidates = {name: _FOLDERS[file.parent.name] for name, file in known.items()}
-    candidates = {name: kind for name, kind in candidates.items() if kind in kinds}
+    found = {name: "topology" if (kind := kind_in(file)) == "system" else kind for name, file in known.items()}
+    candidates = {name: kind for name, kind in found.items() if kind is not None and kind in kinds}
     raise SpecError([Problem(file="", field=ROOT, message=_describe_unknown(text, candidates))])
 
 

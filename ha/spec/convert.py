@@ -5,7 +5,8 @@ walks the file along msgspec's description of the types (`msgspec.inspect`) and 
 the manual use the same description, so they agree with the checks.
 
 Two types have a short form in YAML. A `Target` may be the plain string of its `select`. `Timings` may be the name of a
-preset, or a mapping with ``preset`` and the values that differ from it.
+preset, or a mapping with ``preset`` and the values that differ from it. A `Topology` inside a Scenario is a System if
+it has ``roles``.
 """
 
 from __future__ import annotations
@@ -18,11 +19,12 @@ import msgspec
 from msgspec import inspect
 
 from ha.spec.durations import parse_duration
-from ha.spec.model import Target
+from ha.spec.model import Target, Topology
 from ha.spec.parse import Mapping, Node, Scalar, Sequence
 from ha.spec.problems import ROOT, Problems, join, nearest
+from ha.spec.system import SystemSpec
 from ha.spec.timings import PRESETS, Timings
-from ha.spec.types import describe_type, fields_of, is_duration, is_within_limits, struct_or_name, unwrap
+from ha.spec.types import describe_type, fields_of, is_duration, is_text, is_within_limits, struct_or_name, unwrap
 from ha.spec.vocabulary import TimingsPreset
 
 S = TypeVar("S", bound=msgspec.Struct)
@@ -52,6 +54,9 @@ class _Converter:
             return self._short_target(node, path)
         if not isinstance(node, Mapping):
             return self._wrong(node, type_, path)
+        if type_.cls is Topology and path != ROOT and "roles" in node.entries:
+            system = self.struct(node, inspect.type_info(SystemSpec), path)
+            return Topology.of_system(system) if isinstance(system, SystemSpec) else _INVALID
         values = self._fields(node, type_, path, header)
         if values is not None and getattr(values.get("control_plane"), "engine", None) == "kubernetes":
             values.setdefault("network", "namespaces")
@@ -61,6 +66,8 @@ class _Converter:
         self._problems.lines.setdefault(path, node.line)
         if is_duration(type_):
             return self._duration(node, type_, path)
+        if is_text(type_):
+            return self._text(node, path)
         value: Value
         match plain := unwrap(type_):
             case inspect.IntType() | inspect.FloatType():
@@ -113,6 +120,13 @@ class _Converter:
             return self._wrong(node, type_, path)
         return value
 
+    def _text(self, node: Node, path: str) -> Value:
+        if isinstance(node, Scalar) and node.value is not None:
+            return node.value if isinstance(node.value, str) else node.text
+        hint = "; put text that begins with a brace or contains ': ' in quotes" if isinstance(node, Mapping) else ""
+        self._problems.report(path, f"found {node}{hint}", allowed='text, a number, or "" for an empty text')
+        return _INVALID
+
     def _literal(self, node: Node, type_: inspect.LiteralType, path: str) -> Value:
         value = node.value if isinstance(node, Scalar) else None
         if value not in type_.values:
@@ -132,8 +146,16 @@ class _Converter:
         if not isinstance(node, Mapping):
             return self._wrong(node, type_, path)
         keys = unwrap(type_.key_type)
-        assert isinstance(keys, inspect.LiteralType)
-        known = self._known_entries(node, [str(value) for value in keys.values], path)
+        if len(node.entries) < (type_.min_length or 0):
+            self._problems.report(path, "found an empty mapping", allowed=describe_type(type_))
+            return _INVALID
+        if isinstance(keys, inspect.LiteralType):
+            known = self._known_entries(node, [str(value) for value in keys.values], path)
+        else:
+            known = self._known_entries(node, node.entries, path)
+            for name, entry in node.entries.items():
+                if self._convert(Scalar(name, name, entry.line), keys, join(path, name)) is _INVALID:
+                    del known[name]
         values = {name: self._convert(value, type_.value_type, join(path, name)) for name, value in known.items()}
         return _INVALID if _INVALID in values.values() or len(known) < len(node.entries) else values
 

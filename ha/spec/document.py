@@ -23,7 +23,9 @@ class Document:
     lines: Mapping[str, int]
     references: Mapping[str, Document]
     inline_experiment: Experiment | None = None
-    """The experiment in a Scenario, with its times as they are written."""
+    """The experiment in a Scenario or a System, with its times as they are written."""
+    experiment_file: Path | None = None
+    """The experiment that a System names. It refers back to the System, so it is loaded only when it is needed."""
 
     def part(self, field: str) -> Part:
         """Return where the topology or the experiment of a Scenario is written."""

@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 from ha.spec.engines import HOSTS, default_engine, engine_of, real_engines
 from ha.spec.model import Fault, LogLine, Target, Topology
-from ha.spec.problems import Report
+from ha.spec.problems import Report, nearest
 from ha.spec.targets import Targets
-from ha.spec.vocabulary import FaultName, MomentName
+from ha.spec.vocabulary import COMPONENTS, FaultName, MomentName
 
 
 class FaultKind(NamedTuple):
@@ -193,6 +193,7 @@ def crash_hint(fault: Fault) -> str:
     """Explain that `for` does not keep a crashed process down."""
     component = fault.target.component
     by = "init system" if component in ("kubelet", "load-balancer") else "kubelet"
+    by = by if component in COMPONENTS else "restart policy"
     return (
         f"{fault.fault} of one process is a crash: the {by} restarts {component} without waiting for the end of 'for'. "
         "The fault 'stop' keeps it down"
@@ -246,7 +247,12 @@ def check_moment(fault: Fault, components: Collection[str], topology: Topology, 
     """Report a moment that cannot occur. `components`: all components of the topology."""
     if isinstance(fault.when, LogLine) and fault.when.process not in components:
         message = f"{fault.when.process} does not run on {topology.name!r}"
-        report(f"{path}.when.process", message, allowed=", ".join(sorted(components)))
+        report(
+            f"{path}.when.process",
+            message,
+            allowed=", ".join(sorted(components)),
+            near=nearest(fault.when.process, components),
+        )
     elif fault.when in (store := engine_of(topology, "etcd")).unlogged_moments:
         report(f"{path}.when", f"{store.title} does not log this moment", allowed="another moment or another engine")
 
@@ -285,7 +291,7 @@ def check_other_end(fault: Fault, hit: Collection[str], others: Collection[str],
 
 def check_disks(fault: Fault, roles: Sequence[str], topology: Topology, path: str, report: Report) -> None:
     """Report a fault of disks on nodes or processes that keep no data. `roles`: those of the selected nodes."""
-    if not FAULT_KINDS[fault.fault].disk:
+    if not FAULT_KINDS[fault.fault].disk or topology.system is not None:
         return
     without = sorted(set(roles) - {topology.etcd_role})
     if without:

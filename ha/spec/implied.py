@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from ha.spec import parse
 from ha.spec.model import Topology
+from ha.spec.problems import Report
+from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import TimingsName
 
 OWN_TOPOLOGY = "(the topology of the scenario)"
@@ -27,6 +30,15 @@ def complete_topology(topology: Topology, node: parse.Node, file: Path) -> Topol
         control_plane=replace(topology.control_plane, directory=absolute(topology.control_plane.directory)),
         timings_name=_timings_name(node),
     )
+
+
+def complete_system(system: SystemSpec, file: Path, report: Report) -> Topology:
+    """Return the topology of a system, with an absolute `here`."""
+    with suppress(OSError):  # a name that no folder can have
+        if (here := file.parent / system.here).is_dir():
+            return Topology.of_system(replace(system, here=str(here.resolve())))
+    report("here", f"no such folder: {system.here!r}", allowed="the folder with the files of the system")
+    return Topology.of_system(system)
 
 
 def _timings_name(root: parse.Node) -> TimingsName:

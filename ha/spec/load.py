@@ -31,9 +31,9 @@ from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
 from ha.spec.override import fit_timings, override_topology, without_tls
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
-from ha.spec.vocabulary import (
-    WorldName,
-)
+from ha.spec.system_file import SystemFile, default_experiment
+from ha.spec.system_rules import refuse_options
+from ha.spec.vocabulary import WorldName
 
 S = TypeVar("S", Topology, Experiment, Benchmark)
 
@@ -43,6 +43,7 @@ _KINDS: Mapping[str, type[Spec]] = {
     "Experiment": Experiment,
     "Scenario": Scenario,
     "Benchmark": Benchmark,
+    "System": Topology,
 }
 _HEADER = ("apiVersion", "kind")
 
@@ -97,6 +98,7 @@ def load_topology(path: Path | str, *, world: WorldName = "real", **overrides: A
     topology = part.spec
     if not isinstance(topology, Topology):
         raise SpecError([_wrong_kind(path, document.spec, "a Topology or a Scenario")])
+    refuse_options(topology.system, overrides, str(path))
     topology = override_topology(topology, **overrides)
     problems, report = part.problems()
     _check_topology(topology, world, report)
@@ -114,11 +116,11 @@ def load_scenario(path: Path | str, chaos: Path | str | None = None) -> LoadedSc
 
     `chaos` is an Experiment that replaces the one of the Scenario. A Topology alone gets the default experiment: kill
     the node of the etcd leader or, if the loss of one member loses the quorum, kill and restart all nodes. An
-    Experiment alone runs on the first of its topologies.
+    Experiment alone runs on the first of its topologies. A System has its own experiment.
     """
     files = _Files()
     given, experiment = _load_both(files, path, chaos)
-    if isinstance(given.spec, Topology):
+    if isinstance(given.spec, Topology) and (given.spec.system is None or experiment is not None):
         experiment = experiment or files.load(resolve(_default_experiment(given.spec)))
         return _combine(given, Part(given), Part(experiment))
     if experiment is not None:
@@ -127,7 +129,14 @@ def load_scenario(path: Path | str, chaos: Path | str | None = None) -> LoadedSc
 
 
 def scenarios(document: Document) -> list[LoadedScenario]:
-    """Return each scenario of a file: that of a Scenario, or an Experiment on each of its topologies."""
+    """Return each scenario of a file: that of a Scenario or a System, or an Experiment on each of its topologies."""
+    if document.experiment_file is not None:
+        experiment = load_document(document.experiment_file)
+        if not isinstance(experiment.spec, Experiment):
+            raise SpecError([_wrong_kind(experiment.path, experiment.spec, f"an Experiment for {document.path}")])
+        return [_combine(document, Part(document), Part(experiment))]
+    if isinstance(document.spec, Topology) and document.spec.system is not None:
+        return [_combine(document, Part(document), Part(document, "experiment"))]
     if isinstance(document.spec, Scenario):
         return [LoadedScenario(document.spec, document, document.part("topology"), document.part("experiment"))]
     if isinstance(document.spec, Experiment):
@@ -219,6 +228,8 @@ def _default_experiment(topology: Topology) -> str:
 
 def kind_of(spec: Spec) -> str:
     """Return the ``kind`` of a file with this content."""
+    if isinstance(spec, Topology) and spec.system is not None:
+        return "System"
     return next(kind for kind, cls in _KINDS.items() if isinstance(spec, cls))
 
 
@@ -259,12 +270,15 @@ class _FileLoader:
         self._problems = Problems(str(path), {ROOT: self._root.line})
         self._references: dict[str, Document] = {}
         self._inline_experiment: Experiment | None = None
+        self._experiment_file: Path | None = None
 
     def load(self) -> Document:
         spec: Spec | None = None
         match self._kind():
             case "Topology":
                 spec = self._topology()
+            case "System":
+                spec = self._system()
             case "Experiment":
                 spec = self._experiment()
             case "Scenario":
@@ -273,7 +287,9 @@ class _FileLoader:
                 spec = self._benchmark()
         self._problems.raise_any()
         assert spec is not None
-        document = Document(self._path, spec, self._problems.lines, self._references, self._inline_experiment)
+        document = Document(
+            self._path, spec, self._problems.lines, self._references, self._inline_experiment, self._experiment_file
+        )
         if isinstance(spec, Scenario):
             _check_scaled(spec, scenarios(document)[0])
         return document
@@ -307,6 +323,30 @@ class _FileLoader:
         rules.topology(topology, self._problems.report)
         return implied.complete_topology(topology, self._root, self._path)
 
+    def _system(self) -> Topology | None:
+        file = convert(self._root, SystemFile, self._problems, header=_HEADER)
+        if file is None:
+            return None
+        topology = implied.complete_system(file.system, self._path, self._problems.report)
+        rules.topology(topology, self._problems.report)
+        if file.experiment is None:
+            self._inline_experiment = default_experiment(file.system)
+        elif isinstance(file.experiment, str):
+            self._experiment_file = self._resolve(file.experiment, "experiment", "experiment")
+        elif self._check_inline(experiment := file.experiment.on(file.system)):
+            rules.combination(topology, experiment, self._problems.within("experiment"))
+        return topology
+
+    def _check_inline(self, experiment: Experiment) -> bool:
+        """Check and keep the experiment in the field ``experiment``. Returns whether it is within the limits."""
+        if not self._is_within_limits(experiment, "experiment"):
+            return False
+        self._inline_experiment = experiment
+        prefix = "experiment."
+        present = {field.removeprefix(prefix) for field in self._problems.lines if field.startswith(prefix)}
+        rules.experiment(experiment, present, self._problems.within("experiment"))
+        return True
+
     def _experiment(self) -> Experiment | None:
         experiment = convert(self._root, Experiment, self._problems, header=_HEADER)
         if experiment is None or not self._is_within_limits(experiment, ROOT):
@@ -332,20 +372,18 @@ class _FileLoader:
             return None
         assert isinstance(root, parse.Mapping)
         if isinstance(file.topology, Topology):
-            rules.topology(file.topology, self._problems.within("topology"))
-            topology: Topology | None = implied.complete_topology(
-                file.topology, root.entries["topology"].value, self._path
+            rules.topology(file.topology, report := self._problems.within("topology"))
+            topology: Topology | None = (
+                implied.complete_topology(file.topology, root.entries["topology"].value, self._path)
+                if file.topology.system is None
+                else implied.complete_system(file.topology.system, self._path, report)
             )
         else:
             topology = self._reference(file.topology, Topology, "topology")
         is_valid_topology = not self._problems.found
         if isinstance(file.experiment, Experiment):
-            if not self._is_within_limits(file.experiment, "experiment"):
+            if not self._check_inline(file.experiment):
                 return None
-            self._inline_experiment = file.experiment
-            prefix = "experiment."
-            present = {field.removeprefix(prefix) for field in self._problems.lines if field.startswith(prefix)}
-            rules.experiment(file.experiment, present, self._problems.within("experiment"))
             experiment: Experiment | None = file.experiment
         else:
             experiment = self._reference(file.experiment, Experiment, "experiment")
@@ -387,6 +425,9 @@ class _FileLoader:
             return None
         topologies = self._references_of(spec.references(), Topology)
         experiments = self._references_of(spec.experiment_references(), Experiment)
+        for field, name in spec.references().items():
+            if name in topologies and topologies[name].system is not None and not isinstance(spec, Comparison):
+                self._problems.report(field, f"{name!r} is a System", allowed="a Topology, or the measure comparison")
         if self._problems.found:
             return None
         topologies = {name: one if spec.uses_tls else without_tls(one) for name, one in topologies.items()}
@@ -431,13 +472,17 @@ class _FileLoader:
                 return cls, _HEADER
         return Benchmark, [*_HEADER, *self._root.entries]
 
+    def _resolve(self, name: str, kind: str, field: str) -> Path | None:
+        try:
+            return resolve(name, relative_to=self._path, kinds=[kind])
+        except SpecError as error:
+            self._problems.report(field, error.problems[0].message)
+            return None
+
     def _reference(self, name: str, cls: type[S], field: str) -> S | None:
         """Load the file that a field refers to. Returns None after reporting a problem."""
         allowed = f"a file of kind {cls.__name__}"
-        try:
-            target = resolve(name, relative_to=self._path, kinds=[cls.__name__.lower()])
-        except SpecError as error:
-            self._problems.report(field, error.problems[0].message)
+        if (target := self._resolve(name, cls.__name__.lower(), field)) is None:
             return None
         if target.resolve() in self._chain:
             circle = " → ".join(file.name for file in (*self._chain, target.resolve()))

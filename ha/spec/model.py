@@ -434,7 +434,7 @@ class ScenarioFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
     name: Annotated[Name, Meta(description="Name of the scenario.")]
     topology: Annotated[
         Topology | str,
-        Meta(description="A path relative to this file, a name of the catalogue, or the topology itself."),
+        Meta(description="A path relative to this file, a catalogue name, or the fields of a Topology or a System."),
     ]
     experiment: Annotated[
         Experiment | str,

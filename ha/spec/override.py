@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 import msgspec
 
 from ha.spec.control_plane import ControlPlane
 from ha.spec.expect import Bound, OperationBounds
 from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
+from ha.spec.system_rules import refuse_options
 from ha.spec.timings import PRESETS, nearest_preset, time_factor
 from ha.spec.vocabulary import (
     Behaviour,
@@ -38,8 +40,23 @@ def override(
     real: bool = False,
     behaviour: Behaviour | None = None,
     max_rate_per_s: float | None = None,
+    file: str = "",
 ) -> Scenario:
-    """Return the scenario with the given values. Other timings also scale the times of its experiment."""
+    """Return the scenario with the given values. Other timings also scale the times of its experiment.
+
+    Raises SpecError, which names `file`, if a System gets a value that is about Kubernetes.
+    """
+    options: dict[str, Any] = {
+        "engine": engine,
+        "load_balancer": load_balancer,
+        "timings": timings,
+        "insecure": insecure,
+        "network": network,
+        "control_plane": control_plane,
+        "real": real,
+        "behaviour": behaviour,
+    }
+    refuse_options(spec.topology.system, options, file)
     experiment = spec.experiment
     if max_rate_per_s is None and real and not spec.topology.store_alone:
         max_rate_per_s = REAL_RATE_PER_S_MAX
@@ -50,24 +67,14 @@ def override(
         experiment = scale_times(experiment, time_factor(nearest_preset(spec.topology.timings), timings))
     return msgspec.structs.replace(
         spec,
-        topology=override_topology(
-            spec.topology,
-            engine=engine,
-            load_balancer=load_balancer,
-            timings=timings,
-            insecure=insecure,
-            network=network,
-            control_plane=control_plane,
-            real=real,
-            behaviour=behaviour,
-        ),
+        topology=override_topology(spec.topology, **options),
         experiment=experiment,
         world=world or spec.world,
         seed=spec.seed if seed is None else seed,
     )
 
 
-def override_topology(
+def override_topology(  # noqa: C901  (one branch for each option)
     topology: Topology,
     *,
     engine: Engine | None = None,
@@ -82,8 +89,10 @@ def override_topology(
     """Return the topology with the given values. `timings` also replaces the values that the file sets one by one.
 
     `real` chooses every real program that the topology has a place for, namespaces and upstream timings. The other
-    arguments take precedence.
+    arguments take precedence. A System has none of these values, and stays as it is.
     """
+    if topology.system is not None:
+        return topology
     if real:
         engine, network, timings = engine or "etcd", network or "namespaces", timings or "upstream"
         load_balancer = load_balancer or ("haproxy" if topology.count("load-balancer") else None)
@@ -139,11 +148,12 @@ def scale_rates(workloads: Sequence[Workload], factor: float) -> list[Workload]:
 def fit_timings(experiment: Experiment, topology: Topology) -> Experiment:
     """Scale an experiment that is tuned for a preset to the timings of a topology.
 
-    Timings that a file sets one by one count as the preset from which the fewest values differ.
+    Timings that a file sets one by one count as the preset from which the fewest values differ. A System has
+    no timings, so its times stay as they are written.
     """
     if experiment.tuned_for is None:
         return experiment
-    factor = time_factor(experiment.tuned_for, nearest_preset(topology.timings))
+    factor = 1 if topology.system else time_factor(experiment.tuned_for, nearest_preset(topology.timings))
     return scale_times(msgspec.structs.replace(experiment, tuned_for=None), factor)
 
 

@@ -45,8 +45,14 @@ _SYNONYMS = {
     "every": "interval repeat",
     "at": "after start",
     "count": "replicas",
+    "leader": "primary master etcd-leader",
+    "followers": "replicas standbys etcd-followers",
+    "command": "cmd args exec",
+    "env": "environment",
 }
 """Words that people use for our names, although they are not spelled like them."""
+_RECENT = 200
+"""An experiment may have the same problem on each of its topologies. Repetitions are found among this many."""
 _LONG = 80
 """A list of allowed values with more characters is left out of the text if there is a suggestion."""
 
@@ -110,9 +116,9 @@ class Problems:
         while around not in self.lines and around != ROOT:
             around = _parent(around)
         line = self.lines.get(around)
-        self.found.append(
-            Problem(file=self.file, field=field, line=line, message=message, allowed=allowed, nearest=near)
-        )
+        problem = Problem(file=self.file, field=field, line=line, message=message, allowed=allowed, nearest=near)
+        if problem not in self.found[-_RECENT:]:
+            self.found.append(problem)
 
     def within(self, path: str) -> Report:
         """Return a `Report` for the fields below `path`.

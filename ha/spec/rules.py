@@ -11,16 +11,16 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
-from ha.spec import faults
+from ha.spec import faults, system_rules
 from ha.spec.durations import format_duration
 from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engines
 from ha.spec.expect import Bound
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
-from ha.spec.targets import NODE_NAME, SELECTORS, Targets, count_taken, is_fixed
+from ha.spec.targets import NODE_NAME, Targets, count_taken, is_about_leader, is_fixed
 from ha.spec.timings import Timings, nearest_preset
 from ha.spec.vocabulary import CLIENTS, Phase, SafetyChecker
-from ha.spec.workloads import WORKLOADS, check_measurable, check_workload_fields
+from ha.spec.workloads import SYSTEM_ONLY, WORKLOADS, check_measurable, check_on_kubernetes, check_workload_fields
 
 _CHECKERS_OF_API: Collection[SafetyChecker] = ("watch-cache", "takeovers", "pods", "ejection")
 _PHASES_OF_API: Collection[Phase] = (
@@ -37,6 +37,9 @@ _FROM_CLIENTS = Target(select=CLIENTS)
 
 
 def topology(spec: Topology, report: Report) -> None:
+    if spec.system is not None:
+        system_rules.system(spec.system, report)
+        return
     roles = [group.role for group in spec.nodes]
     report_duplicates(roles, "nodes", "role", report, field=".role")
     if "control-plane" not in roles and set(roles) != {"etcd"}:
@@ -135,9 +138,6 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
     check_workload_fields(spec.workloads, "workloads", present, report)
     for i, fault in enumerate(spec.faults):
         _check_schedule(spec, i, fault, present, report)
-        _check_select(fault.target, f"faults[{i}].target", report)
-        if fault.source is not None and fault.source != _FROM_CLIENTS:
-            _check_select(fault.source, f"faults[{i}].from", report)
         faults.check_fields(fault, f"faults[{i}]", report)
     for path, bound in _bounds(spec):
         _check_bound(path, bound, report)
@@ -171,16 +171,6 @@ def _check_schedule(spec: Experiment, i: int, fault: Fault, present: Collection[
     elif fault.for_s >= fault.every_s:
         found, least = format_duration(fault.every_s), format_duration(fault.for_s)
         report(f"faults[{i}].every", f"found {found}", allowed=f"longer than 'for' ({least})")
-
-
-def _check_select(target: Target, path: str, report: Report) -> None:
-    if target.select in SELECTORS or NODE_NAME.fullmatch(target.select):
-        return
-    if target.select == CLIENTS:
-        report(path, "the clients can only be the other end of links", allowed="'from: clients', with any target")
-        return
-    allowed = ", ".join(SELECTORS) + ", or the name of a node such as control-plane-1"
-    report(path, f"unknown target {target.select!r}", allowed=allowed, near=nearest(target.select, SELECTORS))
 
 
 def hits_a_target_twice(spec: Experiment) -> bool:
@@ -224,10 +214,14 @@ def _check_bound(path: str, bound: Bound, report: Report) -> None:
 
 def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     """Report targets, workloads and expectations that the topology does not support."""
-    if topology.store_alone:
-        _check_needs_no_api(topology, spec, report)
     for i, fault in enumerate(spec.faults):
         _check_fault(topology, fault, f"faults[{i}]", report)
+    if topology.system is not None:
+        system_rules.experiment(topology.system, spec, report)
+        return
+    check_on_kubernetes(spec, report)
+    if topology.store_alone:
+        _check_needs_no_api(topology, spec, report)
     if spec.liveness is not None:
         _check_core(topology, spec.liveness.core, report)
     if "load_balancer_detection" in spec.expect.recovery and not topology.count("load-balancer"):
@@ -264,7 +258,7 @@ def manual_fault(topology: Topology, fault: Fault, report: Report) -> None:
 def _check_fault(topology: Topology, fault: Fault, path: str, report: Report) -> None:
     targets = Targets.of(topology)
     _check_target(topology, targets, fault.target, f"{path}.target", report)
-    if fault.source is not None:
+    if fault.source is not None and fault.source != _FROM_CLIENTS:
         _check_target(topology, targets, fault.source, f"{path}.from", report)
     hit, others = targets.candidates(fault.target.select), _other_ends(targets, fault)
     faults.check_moment(fault, targets.components(targets.nodes), topology, path, report)
@@ -337,7 +331,7 @@ def _check_core(topology: Topology, core: Sequence[str], report: Report) -> None
 
 def _check_needs_no_api(topology: Topology, spec: Experiment, report: Report) -> None:
     message = f"topology {topology.name!r} has no control plane"
-    able = join_or([name for name, kind in WORKLOADS.items() if not kind.api])
+    able = join_or([name for name, kind in WORKLOADS.items() if not kind.api and name not in SYSTEM_ONLY])
     for i, workload in enumerate(spec.workloads):
         if WORKLOADS[workload.type].api:
             allowed = f"{able}; or a topology with a control plane"
@@ -354,20 +348,36 @@ def _check_needs_no_api(topology: Topology, spec: Experiment, report: Report) ->
 def _check_target(topology: Topology, targets: Targets, target: Target, path: str, report: Report) -> None:
     """Report a target that selects no node or no process."""
     roles, select = topology.node_roles, target.select
-    if select not in SELECTORS and select not in roles:
-        if NODE_NAME.fullmatch(select):  # `experiment` reports other names
-            message = f"topology {topology.name!r} has no node {select!r}"
-            report(path, message, allowed=", ".join(roles), near=nearest(select, roles))
+    if select not in targets.selectors and select not in roles:
+        _report_unknown_target(topology, targets, select, path, report)
         return
     count, running = targets.count(select), targets.components(targets.candidates(select))
     if not count:
         report(path, f"topology {topology.name!r} has no {select}", allowed=", ".join(dict.fromkeys(roles.values())))
     elif target.component is not None and target.component not in running:
         message = f"{target.component} does not run on {select} of {topology.name!r}"
-        report(f"{path}.component", message, allowed=", ".join(running))
+        report(f"{path}.component", message, allowed=", ".join(running), near=nearest(target.component, running))
     elif target.take == "minority" and count < 3:
         allowed = "one, majority or all, or a topology with at least three of them"
         report(f"{path}.take", f"{count} nodes have no minority", allowed=allowed)
+
+
+def _report_unknown_target(topology: Topology, targets: Targets, select: str, path: str, report: Report) -> None:
+    nodes, names = list(targets.nodes), targets.selectors
+    if select == CLIENTS:
+        report(path, "the clients can only be the other end of links", allowed="'from: clients', with any target")
+    elif topology.system is None and NODE_NAME.fullmatch(select):
+        message = f"topology {topology.name!r} has no node {select!r}"
+        report(path, message, allowed=", ".join(nodes), near=nearest(select, nodes))
+    elif topology.system is None:
+        allowed = ", ".join(names) + ", or the name of a node such as control-plane-1"
+        report(path, f"unknown target {select!r}", allowed=allowed, near=nearest(select, names))
+    elif is_about_leader(select) and topology.system.leader_role is None:
+        message = f"found {select!r}, but no role of {topology.name!r} has the probe 'leader'"
+        report(path, message, allowed=", ".join([*names, *nodes]))
+    else:
+        known = [*names, *nodes]
+        report(path, f"unknown target {select!r}", allowed=", ".join(known), near=nearest(select, known))
 
 
 # ---- a scenario
@@ -402,6 +412,9 @@ def on_loopback(spec: Experiment, report: Report) -> None:
 
 def simulated(topology: Topology, report: Report, path: str | None = None) -> None:
     """Report programs that cannot run in virtual time. `path`: the field that chooses the topology, if any."""
+    if topology.system is not None:
+        message = f"the programs of the System {topology.name!r} cannot run in the simulated world"
+        report(path or "world", message, allowed="world: real")
     for engine in real_engines(topology):
         message = f"the real {engine.title} of {topology.name!r} cannot run in the simulated world"
         allowed = f"world: real, or engine: {default_engine(engine.field)}"
@@ -414,6 +427,8 @@ def simulated(topology: Topology, report: Report, path: str | None = None) -> No
 def advice(scenario: Scenario) -> list[str]:
     """Return notes for the author of a valid scenario."""
     topology, spec = scenario.topology, scenario.experiment
+    if topology.system is not None:
+        return system_rules.advice(topology.system, spec)
     members = topology.count(topology.etcd_role)
     notes = []
     if members % 2 == 0:
@@ -444,7 +459,7 @@ def wiped_majority(topology: Topology, fault: Fault) -> str | None:
     """Return what a fault does that wipes the disks of a majority, as the predicate of a sentence."""
     members = topology.count(topology.etcd_role)
     wiped = Targets.of(topology).taken(fault.target)
-    if fault.fault != "wipe-disk" or members - wiped >= members // 2 + 1:
+    if fault.fault != "wipe-disk" or topology.system is not None or members - wiped >= members // 2 + 1:
         return None
     return (
         f"wipes the disks of {wiped} of {members} etcd members of {topology.name} at once. Without a majority that "

@@ -16,13 +16,16 @@ from ha.spec.durations import PATTERN
 from ha.spec.load import API_VERSION
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, ScenarioFile, Target, Topology
+from ha.spec.system import SystemSpec
+from ha.spec.system_file import SystemFile
 from ha.spec.timings import PRESETS, Timings
-from ha.spec.types import fields_of, is_duration, struct_or_name, unwrap
+from ha.spec.types import fields_of, is_duration, is_text, struct_or_name, unwrap
 
 _Schema: TypeAlias = dict[str, Any]
 
 KINDS: Mapping[str, list[type[msgspec.Struct]]] = {
     "Topology": [Topology],
+    "System": [SystemFile],
     "Experiment": [Experiment],
     "Scenario": [ScenarioFile],
     "Benchmark": list(MEASURES.values()),
@@ -74,6 +77,8 @@ def _type(declared: inspect.Type, definitions: dict[str, _Schema]) -> _Schema:
     plain = unwrap(declared)
     if is_duration(declared):
         return {"anyOf": [{"type": "string", "pattern": f"^{PATTERN}$"}, {"const": 0}]}
+    if is_text(declared):
+        return {"type": ["string", "number", "boolean"]}
     if isinstance(plain, inspect.IntType | inspect.FloatType):
         limits = {"minimum": plain.ge, "exclusiveMinimum": plain.gt, "maximum": plain.le}
         noun = "integer" if isinstance(plain, inspect.IntType) else "number"
@@ -89,7 +94,8 @@ def _type(declared: inspect.Type, definitions: dict[str, _Schema]) -> _Schema:
 def _container(plain: inspect.Type, definitions: dict[str, _Schema]) -> _Schema:
     if isinstance(plain, inspect.UnionType):
         struct, text = struct_or_name(plain)
-        return {"anyOf": [_type(text, definitions), _type(struct, definitions)]}
+        system = [inspect.type_info(SystemSpec)] if struct.cls is Topology else []
+        return {"anyOf": [_type(one, definitions) for one in (text, struct, *system)]}
     if isinstance(plain, inspect.ListType):
         least = {"minItems": plain.min_length} if plain.min_length else {}
         return {"type": "array", "items": _type(plain.item_type, definitions), **least}
@@ -99,6 +105,7 @@ def _container(plain: inspect.Type, definitions: dict[str, _Schema]) -> _Schema:
             "type": "object",
             "propertyNames": keys,
             "additionalProperties": _type(plain.value_type, definitions),
+            **({"minProperties": plain.min_length} if plain.min_length else {}),
         }
     assert isinstance(plain, inspect.StructType), f"no schema for {plain}"
     name = plain.cls.__name__

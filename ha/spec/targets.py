@@ -102,7 +102,7 @@ class Targets:
 
     def __init__(self, nodes: Mapping[str, Node], selectors: Mapping[str, Selector] = SELECTORS) -> None:
         self.nodes = nodes
-        self._selectors = selectors
+        self.selectors = selectors
 
     @classmethod
     def of(cls, topology: Topology) -> Targets:
@@ -114,9 +114,9 @@ class Targets:
 
     def candidates(self, select: str) -> list[str]:
         """Return all nodes that may be selected at some time, in order."""
-        if select not in self._selectors:
+        if select not in self.selectors:
             return [select] if select in self.nodes else []
-        role, component, _ = self._selectors[select]
+        role, component, _ = self.selectors[select]
         return [
             name
             for name, node in self.nodes.items()
@@ -126,7 +126,7 @@ class Targets:
     def count(self, select: str) -> int:
         """Return how many nodes are selected at one time."""
         found = len(self.candidates(select))
-        part = self._selectors.get(select, Selector()).part
+        part = self.selectors.get(select, Selector()).part
         return {"all": found, "leader": min(found, 1), "followers": max(found - 1, 0)}[part]
 
     def taken(self, target: Target) -> int:
@@ -139,7 +139,7 @@ class Targets:
 
     async def select(self, select: str, find_leader: Callable[[str], Awaitable[str]]) -> list[str]:
         """Return the nodes that are selected now. `find_leader` returns the node on which a component leads."""
-        _, component, part = self._selectors.get(select, Selector())
+        _, component, part = self.selectors.get(select, Selector())
         if part == "all":
             return self.candidates(select)
         assert component is not None, "only a component has a leader"

@@ -31,6 +31,7 @@ PLACEHOLDERS: Mapping[str, str] = {
 }
 _NAME = r"[a-z][a-z0-9_-]*(?:\.[a-z0-9_-]+)?"
 _START = re.compile(rf"\{{(?P<literal>\{{{_NAME}(?:\|[^{{}}]*)?\}})\}}|\{{(?P<name>{_NAME})(?=[|}}])")
+_LENGTH_MAX = 100_000
 _DEPTH_MAX = 2
 """Of placeholders with arguments inside each other. Each level multiplies the text by the number of nodes."""
 
@@ -117,7 +118,8 @@ def _value(placeholder: _Placeholder, scope: Scope, depth: int) -> str:
         form = arguments[0] if arguments else "{address}"
         separator = arguments[1].replace("\\n", "\n") if arguments[1:] else ","
         depth += bool(arguments)
-        _expand(form, scope, depth)  # finds mistakes even if the list is empty
+        if len(_expand(form, scope, depth) + separator) * len(lists[name]) > _LENGTH_MAX:  # also checks an unused form
+            raise TemplateError(f"the list of {{{name}}} is too long", allowed=f"{_LENGTH_MAX:,} characters")
         return separator.join(_expand(form, scope._replace(node=node), depth) for node in lists[name])
     if name == "first":
         _check_count(placeholder, (1, 2), "{first|TEXT} or {first|TEXT|OTHER}")

@@ -41,9 +41,18 @@ def struct_or_name(union: inspect.UnionType) -> tuple[inspect.StructType, inspec
 
 def is_duration(type_: inspect.Type) -> bool:
     """Report whether a file writes the value as a duration, such as ``300ms``."""
+    return _has_format(type_, "duration")
+
+
+def is_text(type_: inspect.Type) -> bool:
+    """Report whether any scalar counts as text, such as ``8000`` in a command."""
+    return _has_format(type_, "text")
+
+
+def _has_format(type_: inspect.Type, name: str) -> bool:
     inner: inspect.Type | None = type_
     while isinstance(inner, inspect.Metadata | inspect.UnionType):
-        if isinstance(inner, inspect.Metadata) and (inner.extra or {}).get("format") == "duration":
+        if isinstance(inner, inspect.Metadata) and (inner.extra or {}).get("format") == name:
             return True
         inner = inner.type if isinstance(inner, inspect.Metadata) else _optional(inner)
     return False
@@ -86,7 +95,10 @@ def _describe_container(plain: inspect.Type) -> str:
     if isinstance(plain, inspect.ListType):
         item = describe_type(plain.item_type)
         items = "names" if item == "text" else item.removeprefix("one of ").replace("a mapping", "mappings")
+        items = "texts" if is_text(plain.item_type) else items
         return f"{'a non-empty' if plain.min_length else 'a'} list of {items}"
+    if isinstance(plain, inspect.DictType) and isinstance(unwrap(plain.key_type), inspect.StrType):
+        return f"a mapping from names to {describe_type(plain.value_type)}"
     if isinstance(plain, inspect.DictType):
         return "a mapping with any of " + describe_type(plain.key_type).removeprefix("one of ")
     assert isinstance(plain, inspect.StructType), f"no words for {plain}"

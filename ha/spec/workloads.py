@@ -6,11 +6,11 @@ An expectation that no workload can measure would make every run inconclusive, s
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, get_args
 
 from ha.spec.model import Experiment, Workload
 from ha.spec.problems import Report, join_or, report_duplicates
-from ha.spec.vocabulary import OperationGroup, SafetyChecker, WorkloadType
+from ha.spec.vocabulary import Engine, OperationGroup, SafetyChecker, WorkloadType
 
 
 class WorkloadKind(NamedTuple):
@@ -108,8 +108,18 @@ def check_measurable(spec: Experiment, report: Report) -> None:
             report("expect.conviction.by", message, allowed=_workload_of_type(feeding))
 
 
+def check_on_kubernetes(spec: Experiment, report: Report) -> None:
+    """Report what only an experiment on a System may have or lack."""
+    for i, workload in enumerate(spec.workloads):
+        if workload.type in SYSTEM_ONLY:
+            allowed = ", ".join(name for name in WORKLOADS if name not in SYSTEM_ONLY)
+            report(f"workloads[{i}].type", f"a {workload.type} workload needs a file of kind System", allowed=allowed)
+    if spec.expect.conviction is not None and spec.expect.conviction.engine is None:
+        report("expect.conviction.engine", "is missing", allowed="one of " + ", ".join(get_args(Engine)))
+
+
 def _types_with(group: OperationGroup) -> list[WorkloadType]:
-    return [name for name, kind in WORKLOADS.items() if group in kind.operations]
+    return [name for name, kind in WORKLOADS.items() if group in kind.operations and name not in SYSTEM_ONLY]
 
 
 def _workload_of_type(types: Sequence[WorkloadType]) -> str:

@@ -23,7 +23,7 @@ from ha.spec.types import fields_of, is_duration, unwrap
 from ha.spec.vocabulary import TimingsName
 
 _WIDTH = 110
-_WHOLE = ("topology", "experiment", "nodes", "workloads", "faults")
+_WHOLE = ("topology", "experiment", "nodes", "roles", "files", "workloads", "faults")
 """Fields that always take several lines."""
 _Tree: TypeAlias = "str | float | list[_Tree] | dict[str, _Tree]"
 
@@ -49,6 +49,8 @@ def dump(scenario: Scenario, *, comment: str = "") -> str:
 
 
 def _topology(topology: Topology) -> dict[str, _Tree]:
+    if topology.system is not None:
+        return _struct(topology.system)
     fields = _struct(topology)
     fields.pop("timings", None)
     if topology.timings_name != "upstream":
@@ -71,7 +73,7 @@ def _struct(value: msgspec.Struct) -> dict[str, _Tree]:
     return {
         field.encode_name: _value(v, field.type)
         for field, v in fields
-        if field.required or (v != field.default and not (v == [] and field.default_factory is list))
+        if field.required or (v != field.default and not (field.default_factory in (list, dict) and not v))
     }
 
 
@@ -97,7 +99,7 @@ class _Representer(yaml.representer.SafeRepresenter):
     def represent_scalar(self, tag: str, value: str, style: str | None = None) -> yaml.ScalarNode:
         """PyYAML quotes what YAML 1.1 would misread. Also quote what `parse` would misread, such as ``1e3``."""
         if tag.endswith(":str") and not (value.isprintable() and plain_value(value) == value):
-            style = '"'
+            style = "|" if "\n" in value and value.replace("\n", "").isprintable() else '"'
         return super().represent_scalar(tag, value, style)
 
 

@@ -39,6 +39,7 @@ _COMMANDS = (
     runs.add_replay,
     files.add_check,
     runs.add_bench,
+    files.add_init,
     files.add_validate,
     files.add_schema,
     files.add_install,

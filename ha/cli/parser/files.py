@@ -18,9 +18,9 @@ CHECK_BUDGET = 2_000_000
 
 
 def add_list(commands: Commands) -> None:
-    parser = commands.add_parser("list", help="list topologies, experiments, benchmarks and faults")
+    parser = commands.add_parser("list", help="list topologies, systems, experiments, benchmarks and faults")
     parser.description = "List the files of the catalogue, which every command takes by name, and the faults."
-    kinds = ("topologies", "experiments", "benchmarks", "faults")
+    kinds = ("topologies", "systems", "experiments", "benchmarks", "faults")
     parser.add_argument("kind", nargs="?", choices=kinds, help="one kind (default: all)")
     add_json(parser)
 
@@ -69,6 +69,14 @@ def add_check(commands: Commands) -> None:
     add_json(parser)
 
 
+def add_init(commands: Commands) -> None:
+    parser = commands.add_parser("init", help="write a file to test your own system")
+    parser.description = "Write a commented file of kind System to start from. An existing file is never overwritten."
+    parser.add_argument(
+        "file", nargs="?", type=Path, default="my-store.yaml", metavar="FILE", help="default: my-store.yaml"
+    )
+
+
 def add_validate(commands: Commands) -> None:
     parser = commands.add_parser("validate", help="check files without running them")
     parser.description = "Report every problem of the files and of what they refer to. Exit code: 0 all valid, 2 not."
@@ -79,7 +87,7 @@ def add_validate(commands: Commands) -> None:
 def add_schema(commands: Commands) -> None:
     parser = commands.add_parser("schema", help="print the JSON Schema of the files, for editors")
     parser.description = "Print the JSON Schema (2020-12). Rules between fields are checked by 'ha validate' only."
-    kinds = ("Topology", "Experiment", "Scenario", "Benchmark")
+    kinds = ("Topology", "System", "Experiment", "Scenario", "Benchmark")
     parser.add_argument("kind", nargs="?", choices=kinds, help="one kind of file (default: all)")
 
 

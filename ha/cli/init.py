@@ -1,0 +1,72 @@
+"""``ha init``: write a commented System to start from."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from pathlib import Path
+
+from ha.cli import errors, repeat
+from ha.cli.errors import CommandError
+
+_FILE = """\
+# A replicated system for ha to test. This file runs programs with your permissions.
+# Check it with `ha validate FILE`, run it with `ha run FILE`. `ha schema System` describes every field.
+apiVersion: ha/v1
+kind: System
+name: "NAME"
+
+# Each node has its own address and host name, so all nodes can use the same ports. Placeholders:
+#   {here}     the folder of this file          {data}   the directory of the node
+#   {address}  the address of the node          {node}   its name: server-1, server-2, ...
+#   {index}    its number, from 1               {peers}  all addresses of the role, with commas
+#   {peers.ROLE}, {address.NODE}                the addresses of another role, or of one node
+#   {peers|{node}=http://{address}:2380}        a list in your own format; {others} leaves this node out
+#   {first|TEXT|OTHER}                          TEXT on the first node, OTHER on the rest
+# Put text that begins with a brace in quotes. Other braces, as in JSON, need no escape.
+roles:
+  server:
+    count: 3
+    # The program stays in the foreground. No shell is involved.
+    command: [python3, "{here}/server.py", --listen, "{address}:8000", --peers, "{peers}", --data, "{data}"]
+    # env: {LOG_LEVEL: debug}
+    # files:  # written to {data} before the first start, and after wipe-disk
+    #   server.conf: |
+    #     id = {index}
+    # setup: [mkdir, "{data}/log"]  # runs after the files are written
+
+    # A probe is one of {tcp: 8000, send: "PING\\r\\n"}, {http: 8000/health} and {command: [...]}.
+    # pointer (into JSON), equals and contains test its response.
+    ready: {http: 8000/health}
+    leader: {http: 8000/status, pointer: /is_leader}  # remove it if no node leads
+    # stop_signal: SIGTERM
+    # restart: always  # or on-failure, never
+
+# http, etcd, redis, postgresql, zookeeper, nats, or your own class as module:Class.
+# http: the body is the value, 404 means absent, and any other status that is not 2xx means unknown.
+client: {type: http, port: 8000, read: "GET /kv/{key}", write: "PUT /kv/{key}"}
+
+# linearizable, durable; for transactions serializable, snapshot-isolation or read-committed.
+promises: [linearizable]
+
+# By default the leader is killed and then partitioned under load. To choose the faults (see `ha list faults`):
+# experiment:
+#   duration: 20s
+#   faults:
+#     - {fault: pause, target: leader, at: 3s, for: 5s}
+#     - {fault: kill, target: {select: server, take: majority}, at: 12s, for: 3s}
+"""
+
+
+def init(arguments: argparse.Namespace) -> int:
+    path: Path = arguments.file
+    name = re.sub(r"[^a-z0-9]+", "-", path.stem.lower())[:63].strip("-") or "my-store"
+    try:
+        with path.open("x", encoding="utf-8") as file:
+            file.write(_FILE.replace('"NAME"', name if re.match(r"[a-z].*-", name) else f'"{name}"'))
+    except FileExistsError:
+        raise CommandError(f"{path} exists already; name another file: ha init FILE", errors.BAD_INPUT) from None
+    except OSError as error:
+        raise CommandError(f"cannot write {path}: {error.strerror}", errors.BAD_INPUT) from None
+    print(f"Wrote {path}. Enter the command of your program, then: {repeat.command(['run', str(path)])}")
+    return errors.OK

@@ -1,0 +1,87 @@
+"""A file of kind System: the system, and the experiment that runs on it without ``--chaos``."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta, field
+from msgspec.structs import asdict
+
+from ha.spec.expect import Expect
+from ha.spec.model import Experiment, Fault, Target, Workload
+from ha.spec.system import SystemSpec
+from ha.spec.vocabulary import CLIENTS, Name, Period
+
+_WORKLOADS = {
+    "register": Workload(type="register", clients=6, rate_per_s=100, keys=3),
+    "set": Workload(type="set", clients=6, rate_per_s=50),
+    "list-append": Workload(type="list-append", clients=6, rate_per_s=50, keys=5),
+}
+"""The defaults. Each has a rate, because a closed loop starves the nodes. Few keys make conflicts likely."""
+
+
+class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """An experiment inside a System. Its fields are those of an Experiment, but fewer are required."""
+
+    name: Annotated[Name, Meta(description="Name of the experiment.")] = "faults"
+    claim: Annotated[str, Meta(description="What it says about the system. Default: the promises hold.")] = ""
+    duration_s: Annotated[Period, Meta(description="How long the load runs.")] = field(name="duration")
+    workloads: Annotated[
+        list[Workload], Meta(description="The clients. Default: those that test the promises.")
+    ] = []
+    faults: Annotated[list[Fault], Meta(description="The schedule. Empty: measure the undisturbed system.")]
+    missed_faults: Annotated[
+        Literal["inconclusive", "ignored"],
+        Meta(description="The verdict if a fault finds no target, comes too late or is not attested."),
+    ] = "inconclusive"
+    expect: Annotated[Expect, Meta(description="Limits of outages and recovery, or a violation.")] = Expect()
+    observe_s: Annotated[Period, Meta(description="Interval at which the probes run.")] = field(
+        name="observe", default=0.2
+    )
+
+    def on(self, system: SystemSpec) -> Experiment:
+        """Return the whole experiment."""
+        implied = {
+            "claim": self.claim or f"{system.name} keeps its promises: {', '.join(system.promises)}.",
+            "workloads": self.workloads or default_workloads(system),
+        }
+        return Experiment(**{**asdict(self), **implied}, topologies=[system.name])
+
+
+class SystemFile(SystemSpec, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    __doc__ = SystemSpec.__doc__
+
+    experiment: Annotated[
+        SystemExperiment | str | None,
+        Meta(
+            description="What runs without `--chaos`: the path of an Experiment relative to this file, or its fields. "
+            "Default: the leader is killed and then partitioned, in 24 s of load. Without a leader, a random node is."
+        ),
+    ] = None
+
+    @property
+    def system(self) -> SystemSpec:
+        return SystemSpec(**{name: getattr(self, name) for name in SystemSpec.__struct_fields__})
+
+
+def default_workloads(system: SystemSpec) -> list[Workload]:
+    """Return the workloads that test the promises."""
+    return [_WORKLOADS[type_] for type_ in system.workload_types]
+
+
+def default_experiment(system: SystemSpec) -> Experiment:
+    """Return the experiment of a file that has none: kill the leader, and then partition it."""
+    has_leader = system.leader_role is not None
+    target = Target(select="leader") if has_leader else Target(select=system.client_role, take="one")
+    source = Target(select=CLIENTS) if len(system.node_roles) == 1 else None
+    who = "its leader" if has_leader else "a node"
+    return SystemExperiment(
+        name=f"kill-and-partition-{'leader' if has_leader else 'node'}",
+        claim=f"When {who} is killed and then partitioned, {system.name} is still {', '.join(system.promises)}.",
+        duration_s=24.0,
+        faults=[
+            Fault(fault="kill", target=target, at_s=3.0, for_s=6.0),
+            Fault(fault="partition", target=target, source=source, at_s=13.0, for_s=7.0),
+        ],
+    ).on(system)

@@ -1,0 +1,226 @@
+"""Rules for a System and for what an experiment asks of it. `ha.spec.rules` checks targets and schedules."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import PurePosixPath
+
+from ha.spec.faults import FAULT_KINDS
+from ha.spec.model import Experiment, LogLine, Workload
+from ha.spec.problems import Problem, Report, SpecError, join_or, nearest, report_duplicates
+from ha.spec.system import CLIENT_WORKLOADS, PROMISES, Probe, RoleSpec, SystemSpec
+from ha.spec.targets import is_about_leader
+from ha.spec.templates import Scope, TemplateError, expand
+from ha.spec.vocabulary import CLIENTS, FaultName, WorkloadType
+
+NODES_MAX = 100
+_ROLE_LENGTH_MAX = 60
+"""A host name has at most 63 characters, and that of a node ends with its number."""
+_CLOCKS = "a foreign program reads the clock of the machine"
+UNSUPPORTED_FAULTS: Mapping[FaultName, str] = {
+    "disk-full": "only the syncs of a foreign program are intercepted, not its writes",
+    "torn-write": "only the syncs of a foreign program are intercepted, not its writes",
+    "bit-flip": "ha does not know the files of a foreign program",
+    "clock-offset": _CLOCKS,
+    "clock-rate": _CLOCKS,
+}
+"""The faults that cannot hit a System, with the reason."""
+FAULTS = tuple(name for name in FAULT_KINDS if name not in UNSUPPORTED_FAULTS)
+_CLASS = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*:[^\W\d]\w*")
+_REQUEST = re.compile(r"[A-Z]+ /[!-~]*")
+_PORT_AND_PATH = re.compile(r"([0-9]{1,5})(/[!-~]*)?")
+
+
+# ---- a system
+
+
+def system(spec: SystemSpec, report: Report) -> None:
+    if len(spec.node_roles) > NODES_MAX:
+        report("roles", f"found {len(spec.node_roles)} nodes", allowed=f"at most {NODES_MAX} in all")
+        return
+    addresses = dict.fromkeys(spec.node_roles, "0.0.0.0")  # noqa: S104  (stands for any address)
+    for name, role in spec.roles.items():
+        path, scope = f"roles.{name}", Scope(spec, f"{name}-1", addresses, "/data")
+        _check_role_name(spec, name, path, report)
+        _check_role(role, path, report)
+        for field, template in _templates(role):
+            _check_template(template, scope, f"{path}.{field}", report)
+    _check_client(spec, report)
+    report_duplicates(spec.promises, "promises", "promise", report)
+    if (able := CLIENT_WORKLOADS.get(spec.client.type)) is not None:
+        for i, promise in enumerate(spec.promises):
+            if PROMISES[promise].workload not in able:
+                allowed = ", ".join(name for name, kind in PROMISES.items() if kind.workload in able)
+                message = f"the {spec.client.type} client cannot test {promise!r}"
+                report(f"promises[{i}]", message, allowed=f"{allowed}; or a client of your own, as module:Class")
+
+
+def _check_role_name(spec: SystemSpec, name: str, path: str, report: Report) -> None:
+    if name in ("all", CLIENTS) or is_about_leader(name) or name in spec.node_roles:
+        allowed = "a name other than all, clients or that of a node, which does not end with leader or followers"
+        report(path, f"{name!r} is already the name of a target", allowed=allowed)
+    elif len(name) > _ROLE_LENGTH_MAX:
+        report(path, f"the name has {len(name)} characters", allowed=f"at most {_ROLE_LENGTH_MAX}")
+
+
+def _check_role(role: RoleSpec, path: str, report: Report) -> None:
+    for name in role.env:
+        if not name or "=" in name or not name.isprintable():
+            report(f"{path}.env.{name}", f"found the name {name!r}", allowed="NAME: value")
+    files = [PurePosixPath(name) for name in role.files]
+    folders = {folder for file in files for folder in file.parents}
+    for name, file in zip(role.files, files, strict=True):
+        is_inside = file.parts and not file.is_absolute() and ".." not in file.parts
+        if not is_inside or "{" in name or name.endswith("/") or not name.isprintable():
+            allowed = "a path relative to {data}, without placeholders, such as conf/server.conf"
+            report(f"{path}.files.{name}", f"found the path {name!r}", allowed=allowed)
+        elif file in folders or files.count(file) > 1:
+            report(f"{path}.files.{name}", f"another file also uses the path {name!r}", allowed="each path once")
+    for field, command in (("command", role.command), ("setup", role.setup)):
+        _check_program(command, f"{path}.{field}", report)
+    for field, probe in (("ready", role.ready), ("leader", role.leader)):
+        if probe is not None:
+            _check_probe(probe, f"{path}.{field}", report)
+    if (probe := role.leader) and probe.tcp and (probe.pointer, probe.equals, probe.contains) == (None, None, None):
+        report(f"{path}.leader", "every node with an open port would lead", allowed="contains, equals or pointer")
+
+
+def _check_program(command: list[str] | None, path: str, report: Report) -> None:
+    if command and (not command[0].strip() or " -" in command[0]):
+        report(f"{path}[0]", f"found {command[0]!r}", allowed="a program, and each argument as another item")
+
+
+def _check_probe(probe: Probe, path: str, report: Report) -> None:
+    ways = [name for name in ("tcp", "http", "command") if getattr(probe, name) is not None]
+    if len(ways) != 1:
+        report(path, f"found {' and '.join(ways) or 'no way to probe'}", allowed="exactly one of tcp, http, command")
+    elif probe.send is not None and probe.tcp is None:
+        report(f"{path}.send", f"a probe by {ways[0]} sends no text", allowed="tcp, or no send")
+    if probe.http is not None and not ((found := _PORT_AND_PATH.fullmatch(probe.http)) and 0 < int(found[1]) < 65536):
+        report(f"{path}.http", f"found {probe.http!r}", allowed="a port and a path, such as 8000/health")
+    if probe.pointer and not probe.pointer.startswith("/"):
+        report(f"{path}.pointer", f"found {probe.pointer!r}", allowed="a JSON Pointer, such as /raft/is_leader")
+    if probe.contains == "":
+        report(f"{path}.contains", "found an empty text, which every response contains", allowed="non-empty text")
+    _check_program(probe.command, f"{path}.command", report)
+
+
+def _templates(role: RoleSpec) -> Iterator[tuple[str, str]]:
+    """Yield each template of a role, after the path of its field."""
+    fields: dict[str, str | list[str] | dict[str, str] | None]
+    fields = {"command": role.command, "env": role.env, "files": role.files, "setup": role.setup}
+    for name, probe in (("ready", role.ready), ("leader", role.leader)):
+        for field in ("send", "http", "command", "pointer", "equals", "contains") if probe else ():
+            fields[f"{name}.{field}"] = getattr(probe, field)
+    for path, value in fields.items():
+        if isinstance(value, list):
+            yield from ((f"{path}[{i}]", item) for i, item in enumerate(value))
+        elif isinstance(value, dict):
+            yield from ((f"{path}.{key}", item) for key, item in value.items())
+        elif value is not None:
+            yield path, value
+
+
+def _check_template(template: str, scope: Scope, path: str, report: Report) -> None:
+    try:
+        expand(template, scope)
+    except TemplateError as error:
+        report(path, str(error), allowed=error.allowed)
+    if "\0" in template and not path.endswith(".send"):
+        report(path, "found a NUL character", allowed="text without it")
+
+
+def _check_client(spec: SystemSpec, report: Report) -> None:
+    client = spec.client
+    if client.type not in CLIENT_WORKLOADS and not _CLASS.fullmatch(client.type):
+        allowed = f"{', '.join(CLIENT_WORKLOADS)}, or module:Class"
+        report("client.type", f"found {client.type!r}", allowed=allowed, near=nearest(client.type, CLIENT_WORKLOADS))
+        return
+    if spec.client_role not in spec.roles:
+        near = nearest(spec.client_role, spec.roles)
+        report("client.role", f"unknown role {spec.client_role!r}", allowed=", ".join(spec.roles), near=near)
+    if client.type == "http" and client.port is None:
+        report("client.port", "is missing: the http client requires it", allowed="a port such as 8000")
+    for name, request, method in (("read", client.read, "GET"), ("write", client.write, "PUT")):
+        path, allowed = f"client.{name}", f"a method and a path with {{key}}, such as '{method} /kv/{{key}}'"
+        if client.type != "http":
+            if request is not None:
+                report(path, f"the {client.type} client does not take {name!r}", allowed=f"type: http, or no {name}")
+        elif request is None:
+            report(path, "is missing: the http client requires it", allowed=allowed)
+        elif not _REQUEST.fullmatch(request) or set(re.findall(r"\{[^{}]*\}|[{}]", request)) != {"{key}"}:
+            report(path, f"found {request!r}", allowed=allowed)
+
+
+def refuse_options(spec: SystemSpec | None, options: Mapping[str, object], file: str = "") -> None:
+    """Raise SpecError if a System gets arguments of `override_topology`, which are all about Kubernetes."""
+    given = {name: value for name, value in options.items() if value and (name, value) != ("network", "namespaces")}
+    if spec is not None and given:
+        raise SpecError(
+            Problem(
+                file=file,
+                field=f"--{name.replace('_', '-')}",
+                message=f"{'' if value is True else f'found {value!r}, but the option '}does not apply to the System "
+                f"{spec.name!r}, which runs its own programs on a network of namespaces",
+                allowed="this option with a Topology of Kubernetes",
+            )
+            for name, value in given.items()
+        )
+
+
+# ---- a system and an experiment
+
+
+def experiment(spec: SystemSpec, run: Experiment, report: Report) -> None:
+    """Report workloads, faults and expectations that a System does not support."""
+    for i, workload in enumerate(run.workloads):
+        _check_workload(spec, workload, f"workloads[{i}]", report)
+    for i, fault in enumerate(run.faults):
+        if fault.fault in UNSUPPORTED_FAULTS:
+            message = f"{fault.fault} cannot hit a System: {UNSUPPORTED_FAULTS[fault.fault]}"
+            report(f"faults[{i}].fault", message, allowed=", ".join(FAULTS))
+        if fault.when is not None and not isinstance(fault.when, LogLine):
+            allowed = f"a line of a log, such as {{process: {spec.client_role}, log: elected}}"
+            report(f"faults[{i}].when", f"found {fault.when!r}, a moment of the etcd of Kubernetes", allowed=allowed)
+    for name in ("liveness", "internals"):
+        if getattr(run, name):
+            report(name, f"the System {spec.name!r} does not support it", allowed=f"no {name}")
+    _check_expectations(spec, run, report)
+
+
+def _check_expectations(spec: SystemSpec, run: Experiment, report: Report) -> None:
+    phases = ["first_write"] if spec.leader_role is None else ["raft_election", "first_write"]
+    for phase in run.expect.recovery:
+        if phase not in phases:
+            reason = "needs a role with the probe 'leader'" if phase == "raft_election" else "is a phase of Kubernetes"
+            report(f"expect.recovery.{phase}", reason, allowed=", ".join(phases))
+    if (violation := run.expect.conviction) is not None:
+        if violation.engine is not None:
+            report("expect.conviction.engine", f"found {violation.engine!r}, but a System has none", allowed="only by")
+        tested = [PROMISES[name].checker for name in spec.promises if name not in untested_promises(spec, run)]
+        if tested and violation.by not in tested:
+            message = f"found {violation.by!r}, which checks no promise of {spec.name!r} under these workloads"
+            report("expect.conviction.by", message, allowed=join_or(list(dict.fromkeys(tested))))
+
+
+def _check_workload(spec: SystemSpec, workload: Workload, path: str, report: Report) -> None:
+    able: list[WorkloadType] = spec.workload_types
+    if workload.type not in able:
+        promises = [name for name, kind in PROMISES.items() if kind.workload == workload.type]
+        reason = f"tests {join_or(promises)}, which {spec.name!r} does not promise" if promises else "needs Kubernetes"
+        report(f"{path}.type", f"a {workload.type} workload {reason}", allowed=join_or(able))
+    elif workload.reads != "get":
+        report(f"{path}.reads", f"found {workload.reads!r}, which needs Kubernetes", allowed="get")
+
+
+def untested_promises(spec: SystemSpec, run: Experiment) -> list[str]:
+    """Return the promises for which the experiment has no workload."""
+    types = {workload.type for workload in run.workloads}
+    return [name for name in spec.promises if PROMISES[name].workload not in types]
+
+
+def advice(spec: SystemSpec, run: Experiment) -> list[str]:
+    """Return notes for the author of a valid experiment."""
+    untested = untested_promises(spec, run)
+    return [f"{run.name} has no workload for the promise {name}, so it is not checked" for name in untested]
