@@ -8,7 +8,8 @@ import sys
 from ha.cli import errors
 from ha.cli.json_output import show_json
 from ha.spec.catalogue import resolve
-from ha.spec.load import kind_of, load_document, scenarios
+from ha.spec.document import kind_of
+from ha.spec.load import load_document, scenarios
 from ha.spec.problems import Problem, SpecError
 from ha.spec.rules import advice, hints
 

@@ -9,9 +9,16 @@ from typing import NamedTuple, TypeAlias
 
 from ha.spec.benchmarks import Benchmark
 from ha.spec.model import Experiment, Scenario, Topology
-from ha.spec.problems import ROOT, Problems, Report
+from ha.spec.problems import ROOT, Problem, Problems, Report
 
 Spec: TypeAlias = Topology | Experiment | Scenario | Benchmark
+KINDS: Mapping[str, type[Spec]] = {
+    "Topology": Topology,
+    "Experiment": Experiment,
+    "Scenario": Scenario,
+    "Benchmark": Benchmark,
+    "System": Topology,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,3 +56,19 @@ class Part(NamedTuple):
         """Return an empty collection of problems, and a `Report` that adds problems of this part to it."""
         problems = Problems(str(self.document.path), self.document.lines)
         return problems, problems.within(self.field)
+
+
+def kind_of(spec: Spec) -> str:
+    """Return the ``kind`` of a file with this content."""
+    if isinstance(spec, Topology) and spec.system is not None:
+        return "System"
+    return next(kind for kind, cls in KINDS.items() if isinstance(spec, cls))
+
+
+def with_article(spec: Spec) -> str:
+    name = kind_of(spec)
+    return f"an {name}" if name == "Experiment" else f"a {name}"
+
+
+def wrong_kind(file: Path | str, spec: Spec, allowed: str) -> Problem:
+    return Problem(file=str(file), field=ROOT, message=f"is {with_article(spec)}", allowed=allowed)

@@ -23,7 +23,7 @@ from ha.spec.benchmarks import Benchmark
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.convert import convert
-from ha.spec.document import Document, Part, Spec
+from ha.spec.document import KINDS, Document, Part, Spec, with_article, wrong_kind
 from ha.spec.fidelity import REAL, SIMULATED, Fidelity
 from ha.spec.foreign import own_document
 from ha.spec.limits import check_benchmark, check_totals
@@ -38,13 +38,6 @@ from ha.spec.vocabulary import WorldName
 S = TypeVar("S", Topology, Experiment, Benchmark)
 
 API_VERSION = parse.API_VERSION
-_KINDS: Mapping[str, type[Spec]] = {
-    "Topology": Topology,
-    "Experiment": Experiment,
-    "Scenario": Scenario,
-    "Benchmark": Benchmark,
-    "System": Topology,
-}
 _HEADER = ("apiVersion", "kind")
 
 
@@ -84,7 +77,7 @@ def load_benchmark(path: Path | str, **overrides: Any) -> Benchmark:  # noqa: AN
     """Load a Benchmark from a file or by its name, and apply `override_topology` to it. Raises SpecError."""
     document = load_document(resolve(path, kinds=["benchmark"]))
     if not isinstance(document.spec, Benchmark):
-        raise SpecError([_wrong_kind(path, document.spec, "a Benchmark")])
+        raise SpecError([wrong_kind(path, document.spec, "a Benchmark")])
     return with_options(document, overrides) if overrides else document.spec
 
 
@@ -97,7 +90,7 @@ def load_topology(path: Path | str, *, world: WorldName = "real", **overrides: A
     part = document.part("topology") if isinstance(document.spec, Scenario) else Part(document)
     topology = part.spec
     if not isinstance(topology, Topology):
-        raise SpecError([_wrong_kind(path, document.spec, "a Topology or a Scenario")])
+        raise SpecError([wrong_kind(path, document.spec, "a Topology or a Scenario")])
     refuse_options(topology.system, overrides, str(path))
     topology = override_topology(topology, **overrides)
     problems, report = part.problems()
@@ -133,7 +126,7 @@ def scenarios(document: Document) -> list[LoadedScenario]:
     if document.experiment_file is not None:
         experiment = load_document(document.experiment_file)
         if not isinstance(experiment.spec, Experiment):
-            raise SpecError([_wrong_kind(experiment.path, experiment.spec, f"an Experiment for {document.path}")])
+            raise SpecError([wrong_kind(experiment.path, experiment.spec, f"an Experiment for {document.path}")])
         return [_combine(document, Part(document), Part(experiment))]
     if isinstance(document.spec, Topology) and document.spec.system is not None:
         return [_combine(document, Part(document), Part(document, "experiment"))]
@@ -188,12 +181,12 @@ def _load_both(files: _Files, path: Path | str, chaos: Path | str | None) -> tup
     experiment = attempt(chaos, ["experiment"]) if chaos is not None else None
     if given is not None and isinstance(given.spec, Experiment) and chaos is not None:
         allowed = f"a Topology ({', '.join(given.spec.topologies)}) or a Scenario to run {str(chaos)!r} on"
-        problems.append(_wrong_kind(path, given.spec, allowed))
+        problems.append(wrong_kind(path, given.spec, allowed))
     if given is not None and isinstance(given.spec, Benchmark):
         allowed = "a Topology, an Experiment or a Scenario; or run it with ha bench"
-        problems.append(_wrong_kind(path, given.spec, allowed))
+        problems.append(wrong_kind(path, given.spec, allowed))
     if experiment is not None and not isinstance(experiment.spec, Experiment):
-        problems.append(_wrong_kind(str(chaos), experiment.spec, "an Experiment"))
+        problems.append(wrong_kind(str(chaos), experiment.spec, "an Experiment"))
     if problems or given is None:
         raise SpecError(problems)
     return given, experiment
@@ -224,22 +217,6 @@ def _default_experiment(topology: Topology) -> str:
     if topology.store_alone:
         return "store-kill-leader" if survives else "store-cold-restart"
     return "kill-etcd-leader" if survives else "cold-restart"
-
-
-def kind_of(spec: Spec) -> str:
-    """Return the ``kind`` of a file with this content."""
-    if isinstance(spec, Topology) and spec.system is not None:
-        return "System"
-    return next(kind for kind, cls in _KINDS.items() if isinstance(spec, cls))
-
-
-def _with_article(spec: Spec) -> str:
-    name = kind_of(spec)
-    return f"an {name}" if name == "Experiment" else f"a {name}"
-
-
-def _wrong_kind(file: Path | str, spec: Spec, allowed: str) -> Problem:
-    return Problem(file=str(file), field=ROOT, message=f"is {_with_article(spec)}", allowed=allowed)
 
 
 # ---- one file
@@ -299,7 +276,7 @@ class _FileLoader:
         if not isinstance(self._root, parse.Mapping):
             self._problems.report(ROOT, f"found {self._root}", allowed="a mapping with apiVersion and kind")
             return None
-        allowed = {"apiVersion": [API_VERSION], "kind": list(_KINDS)}
+        allowed = {"apiVersion": [API_VERSION], "kind": list(KINDS)}
         found: dict[str, str | None] = dict.fromkeys(allowed)
         for name, values in allowed.items():
             entry = self._root.entries.get(name)
@@ -495,7 +472,7 @@ class _FileLoader:
             self._problems.found.extend(error.problems)
             return None
         if not isinstance(document.spec, cls):
-            self._problems.report(field, f"{name!r} is {_with_article(document.spec)}", allowed=allowed)
+            self._problems.report(field, f"{name!r} is {with_article(document.spec)}", allowed=allowed)
             return None
         self._references[field] = document
         return document.spec

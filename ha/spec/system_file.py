@@ -27,9 +27,7 @@ class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     name: Annotated[Name, Meta(description="Name of the experiment.")] = "faults"
     claim: Annotated[str, Meta(description="What it says about the system. Default: the promises hold.")] = ""
     duration_s: Annotated[Period, Meta(description="How long the load runs.")] = field(name="duration")
-    workloads: Annotated[
-        list[Workload], Meta(description="The clients. Default: those that test the promises.")
-    ] = []
+    workloads: Annotated[list[Workload], Meta(description="The clients. Default: those that test the promises.")] = []
     faults: Annotated[list[Fault], Meta(description="The schedule. Empty: measure the undisturbed system.")]
     missed_faults: Annotated[
         Literal["inconclusive", "ignored"],
