@@ -12,7 +12,7 @@ from ha import spec
 from ha.check.store_facts import Facts
 from ha.check.violation import Violation
 from ha.history import Event, Operation
-from ha.history.result import Claim, FaultRecord, NodeRecord
+from ha.history.result import Anomaly, Claim, FaultRecord, NodeRecord, ShownOperation
 from ha.history.watch import WatchRecord
 
 _SHOWN = 10
@@ -44,6 +44,11 @@ class CheckResult(NamedTuple):
     violations: Sequence[Violation]
     inconclusive_reason: str = ""
     """Why the absence of violations proves nothing. Empty: it is a proof."""
+    anomalies: Sequence[Anomaly] = ()
+    summary: str = ""
+    """What was measured. Default: the first violation."""
+    method: str = ""
+    counterexample: Sequence[ShownOperation] = ()
 
 
 Checker: TypeAlias = Callable[[RecordedRun], Iterable[CheckResult]]
@@ -54,8 +59,13 @@ def check(checkers: Iterable[Checker], run: RecordedRun, *, is_overloaded: bool)
 
     `is_overloaded`: the machine was too busy, so violations that may only be late do not count.
     """
+    return as_claims((result for checker in checkers for result in checker(run)), is_overloaded=is_overloaded)
+
+
+def as_claims(results: Iterable[CheckResult], *, is_overloaded: bool) -> tuple[list[Claim], list[str]]:
+    """Like `check`, for checkers that have run."""
     claims, explanation = [], []
-    for result in (result for checker in checkers for result in checker(run)):
+    for result in results:
         counted = [violation for violation in result.violations if not (is_overloaded and violation.overdue)]
         claims.append(_claim(result, counted))
         explanation += [f"{result.checker}: {violation}" for violation in counted[:_SHOWN]]
@@ -68,9 +78,17 @@ def _claim(result: CheckResult, violations: Sequence[Violation]) -> Claim:
     if violations:
         at_s = violations[0].at_s
         more = f", and {len(violations) - 1} more like it" if violations[1:] else ""
-        held, measured = False, violations[0].reason + more
+        held, measured = False, result.summary or violations[0].reason + more
     elif result.violations:
         held, measured = None, f"too late on a busy machine: {result.violations[0].reason}"
     else:
-        held, measured = None if result.inconclusive_reason else True, result.inconclusive_reason or "no violation"
-    return Claim(checker=result.checker, expectation=result.invariant, measured=measured, held=held, at_s=at_s)
+        held = None if result.inconclusive_reason else True
+        measured = result.inconclusive_reason or result.summary or "no violation"
+    return Claim(
+        checker=result.checker,
+        expectation=result.invariant,
+        measured=measured,
+        held=held,
+        at_s=at_s,
+        anomalies=list(result.anomalies),
+    )
