@@ -12,6 +12,8 @@ from ha.history.watch import WatchBegun, WatchEnded, WatchMessage, WatchRecord
 from ha.spec import OperationGroup
 
 GROUPS: tuple[OperationGroup, ...] = get_args(OperationGroup)
+CONFLICT = "conflict"
+"""The error of a transaction that a user's system has aborted begins with this."""
 
 
 def group_of(operation: Operation) -> str:
@@ -37,7 +39,7 @@ def is_failed(operation: Operation) -> bool:
         return operation.store.refusal in (None, "other")
     if operation.error is None:
         return operation.type != "cas"
-    return operation.type == "service" or not operation.error.startswith(("404", "409", "422"))
+    return operation.type == "service" or not operation.error.startswith(("404", "409", "422", CONFLICT))
 
 
 def split_by_group(operations: Iterable[Operation]) -> dict[str, list[Operation]]:

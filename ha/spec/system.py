@@ -46,6 +46,15 @@ CLIENT_WORKLOADS: Mapping[str, tuple[WorkloadType, ...]] = {
     "nats": ("register", "set"),
 }
 """The workloads that each built-in client can run."""
+CLIENT_PORTS: Mapping[str, int] = {"etcd": 2379, "redis": 6379, "postgresql": 5432, "zookeeper": 2181, "nats": 4222}
+CLIENT_OPTIONS: Mapping[str, Mapping[str, tuple[str, ...] | None]] = {
+    "http": {},
+    "etcd": {"reads": ("linearizable", "serializable")},
+    "redis": {"sentinel": None, "password": None},
+    "zookeeper": {"sync": ("true", "false")},
+    "nats": {"replicas": ("1", "2", "3", "4", "5"), "reads": ("leader", "direct"), "user": None, "password": None},
+}
+"""The options of each built-in client, with their values. None: any text. postgresql takes all parameters of libpq."""
 
 
 class Probe(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -1,0 +1,106 @@
+"""The interface of a client for your own system. A System file names the class as ``module:Class``.
+
+    class MyClient(ha.client.Client):
+        def connect(self):
+            self.store = mystore.connect(self.target.address, self.target.port, retries=0)
+
+        def read(self, key):
+            return self.store.get(key)
+
+        def write(self, key, value):
+            self.store.put(key, value)
+
+Define the methods of `Registers`, `Set` or `Lists`, as the promises need. Any method may be ``async def``; it then runs
+on asyncio. Each client has its own process and gets one call at a time.
+
+A call that returns has succeeded. One that raises `DefiniteError` has had no effect. After any other exception, or a
+timeout, the outcome is unknown, and a new client replaces this one. Never retry in a client: a write that is applied
+twice looks like a bug of the system.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Literal, NamedTuple, Protocol, TypeAlias
+
+Isolation: TypeAlias = Literal["serializable", "snapshot-isolation", "read-committed"]
+
+
+class DefiniteError(Exception):
+    """The call has had no effect and never will. The same client gets the next call."""
+
+
+class ConflictError(DefiniteError):
+    """The system served a transaction and aborted it. This does not count as unavailability."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Target:
+    """The node of one client, and the settings in the System file."""
+
+    node: str
+    address: str
+    """The IP address of `node`."""
+    addresses: Sequence[str]
+    """Those of all nodes of the client's role, in order."""
+    port: int
+    """0 if the file names none."""
+    timeout_s: float
+    options: Mapping[str, str] = field(default_factory=dict)
+    isolation: Isolation | None = None
+    """The strongest isolation among the promises."""
+
+
+class Client:
+    """An optional base class. Any class whose constructor takes a `Target` works."""
+
+    def __init__(self, target: Target) -> None:
+        self.target = target
+
+    def connect(self) -> Awaitable[None] | None:
+        """Called first. If it fails, the operation that needed this client is not sent."""
+        return None
+
+    def set_up(self) -> Awaitable[None] | None:
+        """Create tables and the like. Called on one node after another until it succeeds, and once per workload."""
+        return None
+
+    def close(self) -> Awaitable[None] | None:
+        """Called last, unless the client is replaced."""
+        return None
+
+
+class Registers(Protocol):
+    """The methods for the promise ``linearizable``. Without those of `Set`, they also serve ``durable``."""
+
+    def read(self, key: str, /) -> Awaitable[str | bytes | None] | str | bytes | None:
+        """Return the value, or None if the key is absent."""
+        ...
+
+    def write(self, key: str, value: str, /) -> object:
+        """Create the key, or replace its value."""
+        ...
+
+
+class Set(Protocol):
+    """The methods for the promise ``durable``. There is one set."""
+
+    def add(self, element: str, /) -> object: ...
+
+    def elements(self) -> Awaitable[Iterable[str | bytes]] | Iterable[str | bytes]: ...
+
+
+class Step(NamedTuple):
+    """One step of a transaction. It appends `element` to the list at `key`, or with None reads the list."""
+
+    key: str
+    element: int | None
+
+
+class Lists(Protocol):
+    """The method for the promises ``serializable``, ``snapshot-isolation`` and ``read-committed``."""
+
+    def transact(self, steps: Sequence[Step], /) -> Awaitable[Sequence[Sequence[int]]] | Sequence[Sequence[int]]:
+        """Run the steps in order in one transaction. Return one list for each read; an absent list is empty."""
+        ...

@@ -1,0 +1,137 @@
+"""Finds the class of a client, and checks that it can test the promises.
+
+The testbed never imports a user's module itself: the module may print, start threads or exit. `check_client` imports it
+in another process.
+"""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import inspect
+import os
+import subprocess
+import sys
+from collections.abc import Collection, Mapping
+from pathlib import Path
+
+from ha.spec.problems import Problem, SpecError
+from ha.spec.system import PROMISES, SystemSpec
+
+_BUILT_IN: Mapping[str, tuple[str, str | None]] = {
+    "http": ("HttpClient", None),
+    "etcd": ("EtcdClient", "etcd3gw"),
+    "redis": ("RedisClient", "redis"),
+    "postgresql": ("PostgresqlClient", "psycopg"),
+    "zookeeper": ("ZookeeperClient", "kazoo"),
+    "nats": ("NatsClient", "nats"),
+}
+"""By type: the class, and the module of its library."""
+_EXTRAS = {"etcd": "etcd-client"}
+"""Other extras have the name of their type. The extra ``etcd`` is the server."""
+_NEEDED = {
+    "register": [("read", "write")],
+    "set": [("add", "elements"), ("read", "write")],
+    "list-append": [("transact",)],
+}
+"""By workload: the alternative sets of methods."""
+_PARAMETERS: Mapping[str, tuple[str, ...]] = {
+    "connect": (),
+    "set_up": (),
+    "close": (),
+    "read": ("key",),
+    "write": ("key", "value"),
+    "add": ("element",),
+    "elements": (),
+    "transact": ("steps",),
+}
+_IMPORT_S = 60.0
+
+
+class ClientClassError(Exception):
+    """The class of a client cannot be used."""
+
+
+def load_class(name: str, here: str) -> type:
+    """Import a built-in type of client, or ``module:Class``. Raises ClientClassError."""
+    if name in _BUILT_IN:
+        module_name, class_name = f"ha.custom.clients.{name}", _BUILT_IN[name][0]
+    else:
+        module_name, _, class_name = name.partition(":")
+        if here not in sys.path:
+            sys.path.insert(0, here)
+    try:
+        module = importlib.import_module(module_name)
+    except (Exception, SystemExit) as error:
+        raise ClientClassError(f"cannot import {module_name}: {type(error).__name__}: {error}") from error
+    found = getattr(module, class_name, None)
+    if not isinstance(found, type):
+        raise ClientClassError(f"{module.__file__ or module_name} has no class {class_name}")
+    return found
+
+
+def methods_of(client: type) -> list[str]:
+    """Return the methods of the interface that a class has."""
+    return [name for name in _PARAMETERS if callable(getattr(client, name, None))]
+
+
+def check_class(client: type, promises: Collection[str]) -> None:
+    """Raises ClientClassError if a method is missing, or cannot take its arguments."""
+    methods = methods_of(client)
+    for promise, kind in PROMISES.items():
+        choices = _NEEDED[kind.workload]
+        if promise in promises and not any(set(choice) <= set(methods) for choice in choices):
+            needed = ", or ".join(" and ".join(map(_spelled, choice)) for choice in choices)
+            raise ClientClassError(f"the promise {promise} needs {needed} in the class {client.__name__}")
+    for name, parameters in {"__init__": ("target",), **{name: _PARAMETERS[name] for name in methods}}.items():
+        method = inspect.getattr_static(client, name)
+        if method is object.__init__ or (inspect.isfunction(method) and not _accepts(method, 1 + len(parameters))):
+            raise ClientClassError(f"the class {client.__name__} needs {name}({', '.join(['self', *parameters])})")
+
+
+def _spelled(method: str) -> str:
+    return f"{method}({', '.join(_PARAMETERS[method])})"
+
+
+def _accepts(function: object, count: int) -> bool:
+    assert callable(function), "it is a method"
+    try:
+        inspect.signature(function).bind(*range(count))
+    except TypeError:
+        return False
+    return True
+
+
+def server_command(system: SystemSpec, *arguments: str) -> tuple[list[str], dict[str, str]]:
+    """Return the command and the environment of `ha.custom.clients.server`. It finds the modules that we find."""
+    argv = [sys.executable, "-P", "-u", "-m", "ha.custom.clients.server", system.client.type, system.here, *arguments]
+    return argv, {**os.environ, "PYTHONPATH": os.pathsep.join(str(Path(entry).absolute()) for entry in sys.path)}
+
+
+def check_client(system: SystemSpec, file: Path | str) -> None:
+    """Raises SpecError if the client cannot test the promises on this machine. It runs the user's module."""
+    name = system.client.type
+    if name in _BUILT_IN:
+        library = _BUILT_IN[name][1]
+        if library is None or importlib.util.find_spec(library) is not None:
+            return
+        message = f"the client {name} needs the Python package {library}, which is not installed"
+        allowed = f"install it with `pip install 'ha-testbed[{_EXTRAS.get(name, name)}]'`"
+    elif message := _problem_of_class(system):
+        allowed = f"module:Class, with a module in {system.here} or an installed one; see ha.client"
+    else:
+        return
+    raise SpecError([Problem(file=str(file), field="client.type", message=message, allowed=allowed)])
+
+
+def _problem_of_class(system: SystemSpec) -> str:
+    argv, env = server_command(system, "check", *system.promises)
+    try:
+        done = subprocess.run(  # noqa: S603  (our own interpreter and module)
+            argv, env=env, stdin=subprocess.DEVNULL, capture_output=True, timeout=_IMPORT_S, check=False
+        )
+    except subprocess.TimeoutExpired:
+        return f"importing {system.client.type} took more than {_IMPORT_S:g} s"
+    if done.returncode == 0:
+        return ""
+    return done.stdout.decode(errors="replace") or f"importing {system.client.type} ended with code {done.returncode}"

@@ -1,0 +1,27 @@
+"""What the testbed and a client exchange: one line of JSON for each `Call`, and one for its `Response`."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from ha.history import Outcome
+
+OPEN: Final = "open"
+"""The first call. Its argument is a `Target`, and it returns the names of the client's methods."""
+
+
+class Call(msgspec.Struct, frozen=True):
+    method: str
+    arguments: tuple[Any, ...] = ()
+
+
+class Response(msgspec.Struct, frozen=True):
+    outcome: Outcome
+    value: Any = None
+    error: str | None = None
+
+
+def encode(message: Call | Response) -> bytes:
+    return msgspec.json.encode(message) + b"\n"

@@ -1,0 +1,95 @@
+"""The client for PostgreSQL, on psycopg. Its options are the parameters of libpq.
+
+Every call is one transaction. An error before COMMIT is definite, and so is a serialization failure. Transactions begin
+with READ WRITE, which a standby refuses: like an application, the client uses any node that acts as the primary.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+import psycopg
+from psycopg import IsolationLevel, errors
+
+from ha.client import Client, ConflictError, DefiniteError, Step
+
+_LEVELS = {"serializable": IsolationLevel.SERIALIZABLE, "snapshot-isolation": IsolationLevel.REPEATABLE_READ}
+_CONFLICTS = (errors.SerializationFailure, errors.DeadlockDetected, errors.LockNotAvailable)
+_TABLES = (
+    "CREATE TABLE IF NOT EXISTS ha_registers (key text PRIMARY KEY, value text NOT NULL)",
+    "CREATE TABLE IF NOT EXISTS ha_set (element text PRIMARY KEY)",
+    "CREATE TABLE IF NOT EXISTS ha_lists (key text PRIMARY KEY, elements integer[] NOT NULL)",
+)
+_WRITE = "INSERT INTO ha_registers VALUES (%s, %s) ON CONFLICT (key) DO UPDATE SET value = excluded.value"
+_APPEND = (
+    "INSERT INTO ha_lists VALUES (%s, ARRAY[%s::integer]) "
+    "ON CONFLICT (key) DO UPDATE SET elements = ha_lists.elements || excluded.elements"
+)
+
+
+class PostgresqlClient(Client):
+    """The option ``isolation`` overrides the promised level, to show what a weaker one allows."""
+
+    def connect(self) -> None:
+        options: dict[str, Any] = {"user": "postgres", "dbname": "postgres", **self.target.options}
+        self._level = _LEVELS.get(options.pop("isolation", self.target.isolation), IsolationLevel.READ_COMMITTED)
+        self._connection = psycopg.connect(**{**options, "host": self.target.address, "port": self.target.port})
+        self._connection.read_only = False
+
+    def set_up(self) -> None:
+        with self._transaction() as cursor:
+            for table in _TABLES:
+                cursor.execute(table)
+
+    def read(self, key: str) -> str | None:
+        with self._transaction() as cursor:
+            row = cursor.execute("SELECT value FROM ha_registers WHERE key = %s", [key]).fetchone()
+        return None if row is None else str(row[0])
+
+    def write(self, key: str, value: str) -> None:
+        with self._transaction() as cursor:
+            cursor.execute(_WRITE, [key, value])
+
+    def add(self, element: str) -> None:
+        with self._transaction() as cursor:
+            cursor.execute("INSERT INTO ha_set VALUES (%s)", [element])
+
+    def elements(self) -> list[str]:
+        with self._transaction() as cursor:
+            return [element for (element,) in cursor.execute("SELECT element FROM ha_set")]
+
+    def transact(self, steps: Sequence[Step]) -> list[list[int]]:
+        reads = []
+        with self._transaction(self._level) as cursor:
+            cursor.execute("SET LOCAL lock_timeout = '50ms'")  # the server would take a second to end a deadlock
+            for key, element in steps:
+                if element is None:
+                    row = cursor.execute("SELECT elements FROM ha_lists WHERE key = %s", [key]).fetchone()
+                    reads.append([] if row is None else row[0])
+                else:
+                    cursor.execute(_APPEND, [key, element])
+        return reads
+
+    def close(self) -> None:
+        self._connection.close()
+
+    @contextmanager
+    def _transaction(self, level: IsolationLevel = IsolationLevel.READ_COMMITTED) -> Iterator[psycopg.Cursor[Any]]:
+        is_committing = False
+        try:
+            if self._connection.closed:
+                self.connect()
+            self._connection.isolation_level = level
+            with self._connection.cursor() as cursor:
+                yield cursor
+            is_committing = True
+            self._connection.commit()
+        except psycopg.Error as error:
+            is_conflict = isinstance(error, _CONFLICTS)
+            if is_committing and not is_conflict:
+                raise
+            if not self._connection.closed:
+                self._connection.rollback()
+            raise (ConflictError if is_conflict else DefiniteError)(str(error)) from error

@@ -1,0 +1,183 @@
+"""Runs the clients of a system inside its network: ``python -m ha.custom.clients.server TYPE HERE ...``.
+
+Client libraries open their own sockets, so they must live in the network namespace of the clients. The testbed stays
+outside, connects once for each client, and stamps the times. Each connection gets a forked process, which dies as soon
+as the connection ends. So a call that hangs blocks nothing, and its late response reaches no other call. Threads cannot
+give this guarantee, because Python cannot stop one. Standard output is the log, and carries no messages.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import select
+import signal
+import socket
+import sys
+import threading
+import traceback
+from collections.abc import Callable, Iterable
+from typing import Any, NoReturn
+
+import msgspec
+
+from ha.check.summary import CONFLICT
+from ha.client import ConflictError, DefiniteError, Step, Target
+from ha.custom.clients.classes import ClientClassError, check_class, load_class, methods_of
+from ha.custom.clients.messages import OPEN, Call, Response, encode
+
+_ERROR_CHARACTERS = 300
+
+
+class _Instance:
+    """One client. If it has an async method, all its code runs in an event loop, which also runs between calls."""
+
+    def __init__(self, name: str, here: str) -> None:
+        self._name, self._here = name, here
+        self._client: object = None
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def respond(self, call: Call) -> Response:
+        try:
+            return Response("ok", self._perform(call))
+        except ConflictError as error:
+            return Response("fail", error=f"{CONFLICT}: {_one_line(error)}")
+        except DefiniteError as error:
+            return Response("fail", error=f"refused: {_one_line(error)}")
+        except Exception as error:  # noqa: BLE001  (any other exception is an unknown outcome)
+            text = f"{type(error).__name__}: {_one_line(error)}"
+            is_expected = ":" not in self._name or isinstance(error, OSError)
+            sys.stderr.write(f"{call.method}: {text}\n" if is_expected else traceback.format_exc())
+            return Response("info", error=text)
+
+    def _perform(self, call: Call) -> object:
+        if call.method == OPEN:
+            return self._open(msgspec.convert(call.arguments[0], Target))
+        method = getattr(self._client, call.method)
+        if call.method == "transact":
+            steps = [Step(*step) for step in call.arguments[0]]
+            return _lists(self._run(method, list(steps)), sum(step.element is None for step in steps))
+        value = self._run(method, *call.arguments)
+        if call.method == "read":
+            return None if value is None else _text(value, "read must return str, bytes or None")
+        if call.method == "elements":
+            return [_text(one, "an element must be str or bytes") for one in _items(value, "elements")]
+        return None
+
+    def _open(self, target: Target) -> list[str]:
+        client = load_class(self._name, self._here)
+        methods = methods_of(client)
+        if any(inspect.iscoroutinefunction(inspect.unwrap(getattr(client, name))) for name in methods):
+            self._start_loop()
+        self._client = self._run(client, target)
+        if "connect" in methods:
+            self._perform(Call("connect"))
+        return methods
+
+    def _start_loop(self) -> None:
+        self._loop = asyncio.new_event_loop()
+        threading.Thread(target=self._loop.run_forever, daemon=True).start()
+
+    def _run(self, function: Callable[..., object], *arguments: object) -> Any:  # noqa: ANN401  (the user's)
+        async def finished(result: Callable[[], object]) -> object:
+            value = result()
+            return await value if inspect.isawaitable(value) else value
+
+        if self._loop is not None:
+            return asyncio.run_coroutine_threadsafe(finished(lambda: function(*arguments)), self._loop).result()
+        value = function(*arguments)
+        if not inspect.isawaitable(value):
+            return value
+        self._start_loop()  # a plain method has returned an awaitable, so its work is not done yet
+        return self._run(lambda: value)
+
+
+def _one_line(error: Exception) -> str:
+    return " ".join(str(error).split())[:_ERROR_CHARACTERS].encode(errors="replace").decode()
+
+
+def _text(value: object, rule: str) -> str:
+    if not isinstance(value, str | bytes | bytearray | memoryview):
+        raise TypeError(f"{rule}, not {type(value).__name__}")
+    return bytes(value.encode(errors="replace") if isinstance(value, str) else value).decode(errors="replace")
+
+
+def _items(value: object, method: str) -> list[Any]:
+    if not isinstance(value, Iterable) or isinstance(value, str | bytes):
+        raise TypeError(f"{method} must return a list, not {type(value).__name__}")
+    return list(value)
+
+
+def _lists(value: object, reads: int) -> list[list[int]]:
+    lists = [] if value is None and not reads else _items(value, "transact")
+    if len(lists) != reads:
+        raise TypeError(f"transact must return one list for each of its {reads} reads, not {len(lists)}")
+    return [[int(element) for element in _items(one, "each read of transact")] for one in lists]
+
+
+def _die() -> NoReturn:
+    """End this client, and the programs that it has started."""
+    os.killpg(os.getpid(), signal.SIGKILL)
+    raise AssertionError("SIGKILL cannot be caught")
+
+
+def _die_with(connection: socket.socket) -> None:
+    poll = select.poll()
+    poll.register(connection, select.POLLRDHUP)
+    poll.poll()
+    _die()
+
+
+def _serve_client(connection: socket.socket, instance: _Instance) -> NoReturn:
+    os.setpgid(0, 0)
+    try:
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        threading.Thread(target=_die_with, args=[connection], daemon=True).start()
+        for line in connection.makefile("rb"):
+            connection.sendall(encode(instance.respond(msgspec.json.decode(line, type=Call))))
+    except BaseException:  # noqa: BLE001  (a forked process must not return to the loop of its parent)
+        traceback.print_exc()
+    finally:
+        _die()
+
+
+def _serve(name: str, here: str, address: str, port: int, *, preload: bool) -> NoReturn:
+    if preload:
+        try:
+            load_class(name, here)
+        except ClientClassError:
+            traceback.print_exc()  # each client imports it again, and reports the error to the testbed
+        if threading.active_count() > 1:  # a fork would lose these threads
+            os.execv(sys.executable, [*sys.orig_argv, "no-preload"])  # noqa: S606  (this very command)
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps the clients
+    listener = socket.create_server((address, port), backlog=1024)
+    while True:
+        connection, (peer, _) = listener.accept()
+        with connection:
+            if peer == address and os.fork() == 0:  # only the testbed dials from this address
+                listener.close()
+                _serve_client(connection, _Instance(name, here))
+
+
+def _check(name: str, here: str, promises: list[str]) -> NoReturn:
+    """Write the problem of a class to standard output. What the module prints goes to standard error."""
+    output = os.dup(1)
+    os.dup2(2, 1)
+    try:
+        check_class(load_class(name, here), promises)
+    except ClientClassError as error:
+        os.write(output, str(error).encode(errors="replace"))
+        os._exit(1)
+    os._exit(0)  # without waiting for the module's threads
+
+
+def _main(name: str, here: str, mode: str, *arguments: str) -> NoReturn:
+    if mode == "check":
+        _check(name, here, list(arguments))
+    _serve(name, here, arguments[0], int(arguments[1]), preload="no-preload" not in arguments)
+
+
+if __name__ == "__main__":
+    _main(*sys.argv[1:])
