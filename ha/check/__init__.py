@@ -21,6 +21,7 @@ What the cluster did:
 Measurements and verdicts:
 
 * `availability`, `recovery`: how long operations failed after a fault, and what that time went into.
+* `refusals`: which failures are no outage, because only a follower refused.
 * `load`: clients kept sending requests. `summary`, `series`: figures for reports.
 * `claims`, `verdict`: the expectations of the experiment, and the verdict of a run.
 * `recorded_history`: the verdict on a recorded history of any tool.

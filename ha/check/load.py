@@ -100,7 +100,7 @@ def overload(
     signs = chain(
         _unrest(events, nodes, ready_s, first_fault_s),
         _slow_service(undisturbed, load_start_s, first_fault_s),
-        _late_timers(timers, timings),
+        late_timers(timers, _LATE_ELECTIONS * timings.etcd_election),
     )
     return next(signs, None)
 
@@ -133,9 +133,8 @@ def _slow_service(undisturbed: Sequence[Operation], start_s: float, until_s: flo
         yield f"requests took {median(taken_ms):.0f} ms before the first fault"
 
 
-def _late_timers(timers: Sequence[TimerSample], timings: Timings) -> Iterator[str]:
+def late_timers(timers: Sequence[TimerSample], limit_s: float) -> Iterator[str]:
     """Yield a clause for each part of the run in which the 99th percentile was late. A single hiccup does not count."""
-    limit_s = _LATE_ELECTIONS * timings.etcd_election
     for first in range(0, len(timers), _TIMERS):
         late_s = sorted(timer.late_s for timer in timers[first : first + _TIMERS])
         if late_s[int(0.99 * (len(late_s) - 1))] > limit_s:

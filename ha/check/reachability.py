@@ -7,6 +7,7 @@ A connection needs both directions, so a link that is cut in one direction is us
 * kubelet and kube-proxy need the control-plane endpoint: the load balancer, or without one the only API server.
 * kube-scheduler and the controller-managers need a store for the API server on their node: its stacked member, or any
   external one. That member must have its majority.
+* The program of a user's system needs a majority of its role, or of all nodes, as etcd does.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from collections.abc import Collection, Sequence
 
 from ha.history import FaultEvent
 from ha.history.result import FaultRecord, NodeRecord
+from ha.spec.vocabulary import COMPONENTS
 
 _NEEDS_STORE = ("kube-scheduler", "kube-controller-manager", "cloud-controller-manager")
 
@@ -32,11 +34,15 @@ def cut_off(component: str, nodes: Sequence[NodeRecord], links: Collection[tuple
     def reaches(a: str, b: str) -> bool:
         return (a, b) not in links and (b, a) not in links
 
+    def lacks_majority(node: str, peers: Sequence[str]) -> bool:
+        return 2 * sum(reaches(node, peer) for peer in peers) <= len(peers)
+
     hosts = _nodes_with(component, nodes)
+    if component not in COMPONENTS and any(node.role == component for node in nodes):
+        everyone = [node.name for node in nodes]
+        return [host for host in hosts if lacks_majority(host, hosts) or lacks_majority(host, everyone)]
     members = _nodes_with("etcd", nodes)
-    without_majority = [
-        member for member in members if 2 * sum(reaches(member, other) for other in members) <= len(members)
-    ]
+    without_majority = [member for member in members if lacks_majority(member, members)]
     if component == "etcd":
         return without_majority
     if component in _NEEDS_STORE:

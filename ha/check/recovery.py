@@ -4,6 +4,7 @@
 |---|---|---|
 | load_balancer_detection | API servers that the load balancer considered up | the ejection of the last of them |
 | raft_election | the leading etcd member | a reachable member that names a leader in a higher term |
+| raft_election, in a user's system | a node that claims to lead | a new claim by a node of its role |
 | first_write | anything | the first successful write after the outage that the fault caused, if any |
 | controller_manager_takeover, scheduler_takeover | the holder of the Lease | another holder |
 | node_not_ready | Nodes that were Ready | the last of them not Ready |
@@ -43,6 +44,7 @@ from ha.history import (
     BackendChange,
     Event,
     FaultEvent,
+    LeaderClaim,
     LeaseChange,
     MemberSample,
     NodeCondition,
@@ -129,6 +131,8 @@ def _recover(injection: _Injection) -> Recovery:
     found = Recovery(fault=fault.index, target=fault.target, phases_s=dict.fromkeys(PHASES))
     for phase in _PHASES_OF.get(fault.fault, _WRITES_ONLY):
         component, find_end = _PHASES[phase]
+        if phase == "raft_election" and (leader := _hit_leader(injection)) is not None:
+            component, find_end = leader.role, _new_claim
         try:
             end_s = find_end(injection, component)
         except _NotReachedError:
@@ -163,7 +167,7 @@ def _watched_until(injection: _Injection, phase: str, component: str, end_s: flo
             for blind in blind_windows(injection.events, "load-balancer")
             if blind.end_s - max(blind.start_s, injection.fault.at_s) > _BLIND_S
         ]
-    elif component != "etcd" and end_s == inf:
+    elif phase != "raft_election" and end_s == inf:
         # Leases, Nodes and Pods change only through an API server, so the observer catches up when one is ready again.
         obstacles += [
             (one.start_s, "no API server was ready")
@@ -256,6 +260,22 @@ def _raft_election(injection: _Injection, component: str) -> float | None:
     for event in injection.after():
         if isinstance(event, MemberSample) and event.reachable and event.leader and (event.term or 0) > term:
             return event.at_s
+    raise _NotReachedError
+
+
+def _hit_leader(injection: _Injection) -> LeaderClaim | None:
+    """Return the claim of a leader of a user's system, if the fault hits one."""
+    claims = {event.node: event for event in injection.before() if isinstance(event, LeaderClaim)}
+    return next((one for one in claims.values() if one.leads and one.node in injection.hits(one.role)), None)
+
+
+def _new_claim(injection: _Injection, role: str) -> float:
+    """The old leader counts only after a restart: without one, a probe that answers again shows no election."""
+    hit, fault = injection.hits(role), injection.fault
+    has_restarted = not fault.links and fault.fault != "pause"
+    for claim in (event for event in injection.after() if isinstance(event, LeaderClaim)):
+        if claim.leads and claim.role == role and (has_restarted or claim.node not in hit):
+            return claim.at_s
     raise _NotReachedError
 
 

@@ -30,6 +30,8 @@ from ha.spec import Checker, Conviction
 
 _LIMITS = ("availability", "recovery", "liveness")
 """Checkers of the limits that an experiment sets."""
+_PROMISES = ("linearizability", "durability", "transactions")
+"""Checkers of what a user's system promises. The measurement of such a claim is a sentence."""
 
 
 class Decision(NamedTuple):
@@ -53,6 +55,7 @@ def decide(
     faults_planned: int,
     faults_may_miss: bool,
     conviction: Conviction | None,
+    promises: Sequence[str] = (),
 ) -> Decision:
     """Return the verdict on a run.
 
@@ -63,16 +66,17 @@ def decide(
     `faults_planned`: entries of the schedule. Each makes at least one fault.
     `faults_may_miss`: the claim is about the faults that took effect.
     `conviction`: the violation that the experiment claims for the engine of this run.
+    `promises`: those of a user's system. Its `claims` cover them, so `linearizability` and `lost` report nothing.
     """
     found = list(_violations(linearizability, lost, claims, is_overloaded=overload is not None))
     failed = {checker for checker, _ in found}
     convicted_by: list[Checker] = [checker for checker in get_args(Checker) if checker in failed]
+    of_engine = f" of {conviction.engine}" if conviction is not None and conviction.engine else ""
     if conviction is not None:
         is_undecided = conviction.by == "linearizability" and linearizability.verdict is None
         proof = next((reason for checker, reason in found if checker == conviction.by and not is_undecided), None)
         if proof is not None:
-            reason = f"As claimed, {conviction.by} found a violation of {conviction.engine}: {proof}"
-            return Decision("pass", reason, convicted_by)
+            return Decision("pass", f"As claimed, {conviction.by} found a violation{of_engine}: {proof}", convicted_by)
     elif found:
         return Decision("fail", found[0][1], convicted_by)
     effective = [] if faults_may_miss else faults
@@ -88,10 +92,16 @@ def decide(
         return Decision("inconclusive", inconclusive_reason, convicted_by)
     if conviction is not None:
         instead = f" Instead: {found[0][1]}" if found else ""
-        reason = f"{conviction.by} found no violation of {conviction.engine}, contrary to the claim.{instead}"
+        reason = f"{conviction.by} found no violation{of_engine}, contrary to the claim.{instead}"
         return Decision("fail", reason, convicted_by)
+    return Decision("pass", _reason_of_pass(claims, promises), convicted_by)
+
+
+def _reason_of_pass(claims: Sequence[Claim], promises: Sequence[str]) -> str:
+    if promises:
+        return f"No promise was broken: {', '.join(promises)}."
     others = f" and {_count(len(claims), 'claim')} held" if claims else ""
-    return Decision("pass", f"The history is linearizable, nothing acknowledged was lost{others}.", convicted_by)
+    return f"The history is linearizable, nothing acknowledged was lost{others}."
 
 
 def _violations(
@@ -110,6 +120,8 @@ def _violations(
         what = "Limit broken" if claim.checker in _LIMITS else "Does not hold"
         if claim.checker == "monitors":  # a monitor names the invariant itself
             yield claim.checker, f"A monitor reports: {claim.measured}{others}."
+        elif claim.checker in _PROMISES:
+            yield claim.checker, f"{claim.measured[:1].upper()}{claim.measured[1:].removesuffix('.')}{others}."
         else:
             yield claim.checker, f"{what}: {claim.expectation}; measured: {claim.measured}{others}."
 

@@ -19,10 +19,11 @@ from ha.check import (
     summary,
     verdict,
 )
-from ha.check.checker import RecordedRun, check
+from ha.check.checker import RecordedRun, as_claims, check
 from ha.check.durability import LostWrite
 from ha.check.linearizability import Linearizability, counterexample
-from ha.check.load import idle_workloads, overload, unsent
+from ha.check.load import idle_workloads, late_timers, overload, unsent
+from ha.check.refusals import without_refusals
 from ha.check.store_facts import Facts
 from ha.check.violation import Violation
 from ha.experiment.environment import machine, versions
@@ -38,6 +39,8 @@ from ha.system import System
 
 _HICCUP_S = 2.0
 """How long a healthy machine may delay the clients."""
+_LATE_TIMER_S = 0.25
+"""We do not know the timers of a user's system. Few would work if they were this late."""
 _UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", "churn", "query", "watch")
 """Types of workloads that record no operations, or only long ones. Their pauses are no sign of idle clients."""
 
@@ -56,13 +59,17 @@ def judge(
     """Return the run with its result. `started` is in UTC. `repeat`: the command that repeats the run."""
     topology, experiment = scenario.topology, scenario.experiment
     load = [o for o in recording.operations if observed.load_start_s <= o.invoked_s <= observed.load_end_s]
-    outages = availability.unavailability(load, observed.load_start_s, observed.load_end_s)
-    slow_s = {str(group): one.slow_s for group, one in experiment.expect.degradation.items() if one.slow_s is not None}
-    degraded = degradation.degradation(load, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
     run = _recorded(scenario, observed, recording.operations, recording.events, recording.watches)
-    recoveries = recovery.recoveries(recording.events, load, run.nodes)
+    measured = load if topology.system is None else without_refusals(load, _first_fault_s(run, observed))
+    outages = availability.unavailability(measured, observed.load_start_s, observed.load_end_s)
+    slow_s = {str(group): one.slow_s for group, one in experiment.expect.degradation.items() if one.slow_s is not None}
+    degraded = degradation.degradation(measured, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
+    recoveries = recovery.recoveries(recording.events, measured, run.nodes)
     limits = claims.evaluate(experiment.expect, outages, recoveries, degraded)
-    decision, claimed, checks = _check(system, run, observed, load, limits, is_real=world == "real")
+    if topology.system is None:
+        decision, claimed, checks = _check(system, run, observed, load, limits, is_real=world == "real")
+    else:
+        decision, claimed, checks = _check_promises(system, run, observed, load, limits)
     expected = _expected_violation(scenario)
     result = Result(
         verdict=decision.verdict,
@@ -167,7 +174,7 @@ def _check(
         unverified=unverified,
         claims=claimed,
         faults=faults,
-        faults_planned=sum(len(fault.occurrences_s(experiment.duration_s)) for fault in experiment.faults),
+        faults_planned=_faults_planned(scenario),
         faults_may_miss=experiment.missed_faults == "ignored",
         conviction=_expected_violation(scenario),
     )
@@ -179,6 +186,60 @@ def _check(
         counterexample=_counterexample(linear, columns, lost),
     )
     return decision, claimed, checks
+
+
+def _check_promises(
+    system: System, run: RecordedRun, observed: Observed, load: list[Operation], limits: list[Claim]
+) -> tuple[verdict.Decision, list[Claim], Checks]:
+    """Like `_check`, for a user's system. Only its own checkers judge the data, and it may be as slow as it likes."""
+    scenario, experiment, spec = run.scenario, run.scenario.experiment, run.scenario.topology.system
+    assert spec is not None, "it is a user's system"
+    problems = idle_workloads(load, observed.load_start_s, observed.load_end_s, _allowed_pauses_s(scenario))
+    sign = _lost_frames(observed) or next(late_timers(observed.timers, _LATE_TIMER_S), None)
+    too_busy = sign and f"The machine was too busy: {sign}. Use a lower rate, fewer clients, or a quieter machine."
+    if too_busy and observed.lost_frames:
+        problems.insert(0, too_busy)
+    results = {result.checker: result for checker in system.checkers for result in checker(run)}
+    promised, explanation = as_claims(results.values(), is_overloaded=too_busy is not None)
+    claimed = [*promised, _recovered(observed, run.faults), _no_early_exit(run, observed), *limits]
+    if too_busy is not None:
+        claimed = claims.ignore_time_limits(claimed)
+    decision = verdict.decide(
+        load=load,
+        load_problems=problems,
+        overload=too_busy,
+        linearizability=Linearizability(True),
+        lost=[],
+        unverified=[],
+        claims=claimed,
+        faults=run.faults,
+        faults_planned=_faults_planned(scenario),
+        faults_may_miss=experiment.missed_faults == "ignored",
+        conviction=_expected_violation(scenario),
+        promises=spec.promises,
+    )
+    held = {claim.checker: claim.held for claim in promised}
+    checks = Checks(
+        linearizable=held.get("linearizability"),
+        lost_writes=None if held.get("durability") is None else len(results["durability"].violations),
+        explanation=explanation,
+        method=results["linearizability"].method if "linearizability" in results else "",
+        counterexample=next((list(one.counterexample) for one in results.values() if one.counterexample), []),
+    )
+    return decision, claimed, checks
+
+
+def _first_fault_s(run: RecordedRun, observed: Observed) -> float:
+    return min((fault.injected_s for fault in run.faults), default=observed.load_end_s)
+
+
+def _faults_planned(scenario: Scenario) -> int:
+    experiment = scenario.experiment
+    return sum(len(fault.occurrences_s(experiment.duration_s)) for fault in experiment.faults)
+
+
+def _lost_frames(observed: Observed) -> str | None:
+    return f"the switch lost {observed.lost_frames} frames that no fault asked for" if observed.lost_frames else None
 
 
 def _counterexample(linear: Linearizability, columns: Columns, lost: Sequence[LostWrite]) -> list[ShownOperation]:
@@ -196,15 +257,13 @@ def _examine_load(
     problems = idle_workloads(load, start_s, end_s, _allowed_pauses_s(scenario))
     if not is_real:
         return None, problems
-    first_fault_s = min((fault.injected_s for fault in run.faults), default=end_s)
+    first_fault_s = _first_fault_s(run, observed)
     rates_per_s = {
         name: arrivals.rate_per_s
         for name, arrivals in observed.arrivals.items()
         if arrivals.rate_per_s is not None and not name.startswith(_UNPACED)
     }
-    distortion = unsent(load, rates_per_s, start_s, first_fault_s)
-    if observed.lost_frames:
-        distortion = f"the switch lost {observed.lost_frames} frames that no fault asked for"
+    distortion = _lost_frames(observed) or unsent(load, rates_per_s, start_s, first_fault_s)
     sign = distortion or overload(
         load,
         run.events,
@@ -239,6 +298,8 @@ def _count_lost(
 def _expected_violation(scenario: Scenario) -> Conviction | None:
     """The violation that the experiment claims for the engine of this run."""
     claimed = scenario.experiment.expect.conviction
+    if scenario.topology.system is not None:
+        return claimed
     return claimed if claimed is not None and claimed.engine == scenario.topology.etcd.engine else None
 
 
@@ -282,7 +343,8 @@ def _fault_record(inject: FaultEvent, undone: Sequence[FaultEvent], restarts: li
 
 def _allowed_pauses_s(scenario: Scenario) -> dict[str, float]:
     """How long each workload may send nothing: until its requests time out, and until the arrival after next."""
-    timeout_s = scenario.topology.timings.client_timeout
+    system = scenario.topology.system  # its client may use the timeout twice: to connect, and for the call
+    timeout_s = scenario.topology.timings.client_timeout if system is None else 2 * system.client.timeout_s
     return {
         workload.type: timeout_s + _HICCUP_S + (2 / workload.pace_per_s if workload.pace_per_s else 0.0)
         for workload in scenario.experiment.workloads
@@ -309,6 +371,20 @@ def _recovered(observed: Observed, faults: Sequence[FaultRecord]) -> Claim:
         expectation="the whole cluster is ready again after the last fault" if faults else "the cluster stays ready",
         measured="ready" if observed.not_recovered is None else observed.not_recovered,
         held=observed.not_recovered is None,
+    )
+
+
+def _no_early_exit(run: RecordedRun, observed: Observed) -> Claim:
+    """A user's program may exit on purpose, at its start or after a fault elsewhere. Such exits are only counted."""
+    ends = [one for one in exits.unexplained(run.events, run.faults, run.nodes) if one.at_s > observed.ready_s]
+    early = [one for one in ends if one.at_s < _first_fault_s(run, observed)]
+    measured = f"{len(early or ends)}, first on {ends[0].node} at {ends[0].at_s:.1f} s" if ends else "none"
+    return Claim(
+        checker="crash",
+        expectation="no process exits before the first fault" if run.faults else "no process exits under load",
+        measured=f"none; later exits that no fault explains: {measured}" if ends and not early else measured,
+        held=not early,
+        at_s=early[0].at_s if early else None,
     )
 
 

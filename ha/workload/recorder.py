@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ha.history import Operation, OperationType, Outcome
+from ha.history.lists import Step
 from ha.history.store import Refusal, StoreAnswer, StoreCall
 
 
@@ -27,6 +28,8 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True):
     error: str | None = None
     served: bool = True
     """Whether the server processed the request, even if it rejected it."""
+    transaction: tuple[Step, ...] = ()
+    """The steps of a transaction on lists, with the elements that it read."""
 
 
 class Recorder:
@@ -59,6 +62,7 @@ class Recorder:
         expected: int | None = None,
         store: StoreCall | None = None,
         late_s: float = 0.0,
+        transaction: tuple[Step, ...] = (),
     ) -> Operation:
         """Begin an operation, whose outcome is unknown until `complete`.
 
@@ -76,6 +80,7 @@ class Recorder:
             due_s=now_s - late_s if late_s else None,
             outcome="info",
             store=store,
+            transaction=transaction or msgspec.UNSET,
         )
         self._outstanding[id(operation)] = operation
         return operation
@@ -91,6 +96,7 @@ class Recorder:
             revision=reply.revision,
             error=reply.error,
             store=begun.store and replace(begun.store, answer=reply.answer, refusal=reply.refusal),
+            transaction=reply.transaction or begun.transaction,
         )
         self._emit(operation)
         return operation

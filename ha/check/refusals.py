@@ -1,0 +1,47 @@
+"""Which failures show unavailability, in a system whose followers refuse requests.
+
+Clients stay with their nodes. If only the leader serves a group of operations, most requests fail all the time, and a
+real client would simply go to the leader. Such a group is recognized before the first fault: some clients succeed, and
+others never do.
+
+In such a group, failures count only during a *failover*. It begins when a request fails whose client was served last
+time. It ends when a later request of any client succeeds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import inf
+
+from ha.check.summary import ended_s, is_failed, split_by_group
+from ha.history import Operation
+
+
+def without_refusals(operations: Sequence[Operation], first_fault_s: float) -> list[Operation]:
+    """Return the operations without the failures at followers while a leader served, in the same order."""
+    groups = split_by_group(operations).values()
+    refused = {id(one) for group in groups if _has_followers(group, first_fault_s) for one in _refusals(group)}
+    return [operation for operation in operations if id(operation) not in refused]
+
+
+def _has_followers(group: Sequence[Operation], first_fault_s: float) -> bool:
+    undisturbed = [one for one in group if ended_s(one) < first_fault_s]
+    served = {(one.workload, one.client) for one in undisturbed if not is_failed(one)}
+    return bool(served) and any((one.workload, one.client) not in served for one in undisturbed)
+
+
+def _refusals(group: Sequence[Operation]) -> Iterator[Operation]:
+    was_served: dict[tuple[str, int], bool] = {}
+    is_failover = False
+    failover_end_s = inf
+    for operation in sorted(group, key=lambda one: one.invoked_s):
+        client, has_failed = (operation.workload, operation.client), is_failed(operation)
+        if operation.invoked_s >= failover_end_s:
+            is_failover, failover_end_s = False, inf
+        if has_failed and was_served.get(client):
+            is_failover, failover_end_s = True, inf
+        elif not has_failed and is_failover:
+            failover_end_s = min(failover_end_s, ended_s(operation))
+        if has_failed and not is_failover:
+            yield operation
+        was_served[client] = not has_failed

@@ -1,0 +1,29 @@
+"""The workloads of a user's system. `ha.custom.promises` judges what they record.
+
+sessions     the clients, as the testbed calls them
+base         what the workloads share: set-up, pacing and recording
+register     reads and writes of a few keys
+elements     the workload ``set``, and its final read
+list_append  transactions on lists
+"""
+
+from collections.abc import Callable, Mapping
+
+from ha.custom.workloads.elements import SetDriver
+from ha.custom.workloads.list_append import ListAppendDriver
+from ha.custom.workloads.register import RegisterDriver
+from ha.custom.workloads.sessions import PROGRAM, Deployment
+from ha.workload import Context, Driver
+
+__all__ = ["PROGRAM", "Deployment", "driver"]
+
+_DRIVERS: Mapping[str, Callable[[Context, Deployment], Driver]] = {
+    "register": RegisterDriver,
+    "set": SetDriver,
+    "list-append": ListAppendDriver,
+}
+
+
+def driver(context: Context, deployment: Deployment) -> Driver:
+    """Return the clients of a workload."""
+    return _DRIVERS[context.spec.type](context, deployment)

@@ -1,0 +1,141 @@
+"""What the workloads of a user's system share: set-up, pacing and recording.
+
+Every node of the client's role has the same number of clients, and a client never moves. So a leader that has lost its
+peers still gets requests, and shows whether it serves them.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import asynccontextmanager
+from itertools import count
+from math import ceil
+from typing import TypeVar
+
+import trio
+
+from ha.check.summary import is_failed
+from ha.concurrency import gather
+from ha.custom.clients.messages import Response
+from ha.custom.workloads.sessions import Deployment, Session, start_server
+from ha.history import Operation
+from ha.workload import Arrivals, Context, Driver, NotSetUpError
+from ha.workload.pacing import Backoff
+from ha.workload.recorder import Reply
+
+T = TypeVar("T")
+_SET_UP_S = 20.0
+"""The system is ready by then. A client that is broken should not keep its author waiting for long."""
+_SET_UP_CALL_S = 5.0
+"""Creating a table or a stream takes longer than a write."""
+
+
+class SystemDriver(Driver):
+    """A workload whose clients take turns."""
+
+    def __init__(self, context: Context, deployment: Deployment) -> None:
+        self._context, self._deployment = context, deployment
+        self._random = context.host.random
+        self._node_count = len(deployment.system.names(deployment.system.client_role))
+        self._client_count = ceil(context.spec.clients / self._node_count) * self._node_count
+        self._timeout_s = deployment.system.client.timeout_s
+        self._methods: list[str] = []
+        self._values = count()
+        self._trial = f"{context.name}-trial-{context.host.secret_bytes(4).hex()}"
+        """A name for data that is not recorded. No earlier load on this system has used it."""
+
+    @abstractmethod
+    async def _try_out(self) -> None:
+        """Check that the client works at all. Raises NotSetUpError."""
+
+    @abstractmethod
+    async def _turn(self, session: Session, late_s: float) -> Operation:
+        """Perform one operation, which was due `late_s` ago."""
+
+    async def set_up(self) -> None:
+        await start_server(self._deployment, self._context.host, self._context.patience_s)
+        await self._must_succeed("set_up")
+        await self._try_out()
+
+    async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
+        async def work(session: Session) -> None:
+            backoff = Backoff(self._random)
+            while await arrivals.wait(until):
+                if is_failed(await self._turn(session, arrivals.lateness_s)):
+                    await backoff.pause(until)
+                else:
+                    backoff.reset()
+
+        async with self._sessions(range(self._client_count)) as sessions:
+            await gather(work, sessions)
+
+    @asynccontextmanager
+    async def _sessions(self, numbers: Iterable[int]) -> AsyncIterator[list[Session]]:
+        sessions = [Session(self._deployment, self._context.host, number) for number in numbers]
+        try:
+            yield sessions
+            await gather(Session.close, sessions)
+        finally:
+            with trio.CancelScope(shield=True):
+                for session in sessions:
+                    await session.kill()
+
+    async def _must_succeed(self, method: str, *arguments: object) -> Response:
+        """Call one node after another until one succeeds. Records nothing. Raises NotSetUpError."""
+        errors: dict[str, str | None] = {}
+        patience_s = min(self._context.patience_s, max(_SET_UP_S, 2 * self._node_count * self._timeout_s))
+        timeout_s = max(self._timeout_s, _SET_UP_CALL_S) if method == "set_up" else None
+        async with self._sessions(range(self._node_count)) as sessions:
+
+            async def attempt(session: Session) -> Response | None:
+                response = await session.call(method, *arguments, timeout_s=timeout_s)
+                self._methods = session.methods or self._methods
+                errors[session.node] = response.error
+                return response if response.outcome == "ok" else None
+
+            response = await self._at_any_node(sessions, attempt, trio.current_time() + patience_s)
+        if response is None:
+            nodes = {error: ", ".join(node for node in errors if errors[node] == error) for error in errors.values()}
+            reasons = "; ".join(f"{names}: {error}" for error, names in nodes.items())
+            raise NotSetUpError(f"workload {self._context.name}: {method} failed for {patience_s:g} s. {reasons}")
+        return response
+
+    async def _at_any_node(
+        self, sessions: list[Session], attempt: Callable[[Session], Awaitable[T | None]], deadline: float
+    ) -> T | None:
+        """Try all sessions in turn, at least once, until the result is not None. That session moves to the front."""
+        backoff = Backoff(self._random)
+        while True:
+            for _ in range(len(sessions)):
+                if (result := await attempt(sessions[0])) is not None:
+                    return result
+                sessions.append(sessions.pop(0))
+            if trio.current_time() >= deadline:
+                return None
+            await backoff.pause()
+
+    async def _try_out_registers(self) -> None:
+        """A client that misreads values would make a correct system look broken."""
+        await self._must_succeed("write", self._trial, self._trial)
+        for key, allowed in ((self._trial, (self._trial, None)), (f"{self._trial}-absent", (None,))):
+            value = (await self._must_succeed("read", key)).value
+            if value not in allowed:
+                expected = repr(allowed[0]) if allowed[0] else "None (404 in HTTP), because the key is absent"
+                raise NotSetUpError(f"the client read {value[:100]!r} from the key {key}; expected {expected}")
+
+    def _new_value(self) -> str:
+        """Return a value that no other operation writes."""
+        return f"{self._context.name}-{next(self._values)}"
+
+    async def _read(self, session: Session, key: str, late_s: float = 0.0) -> Operation:
+        begun = self._context.recorder.begin(self._context.name, session.number, "read", key, late_s=late_s)
+        return self._complete(begun, await session.call("read", key))
+
+    def _begin_write(self, session: Session, key: str, value: str, late_s: float) -> Operation:
+        recorder = self._context.recorder
+        return recorder.begin(self._context.name, session.number, "write", key, value=value, late_s=late_s)
+
+    def _complete(self, begun: Operation, response: Response) -> Operation:
+        reply = Reply(outcome=response.outcome, value=response.value, error=response.error)
+        return self._context.recorder.complete(begun, reply)

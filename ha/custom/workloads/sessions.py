@@ -1,0 +1,145 @@
+"""The clients of a user's system, as the testbed calls them. They run in `ha.custom.clients.server`.
+
+All workloads share one server, which ends with the world. A client ends with its connection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import NamedTuple, get_args
+
+import msgspec
+import trio
+
+from ha.client import Isolation, Target
+from ha.custom.clients.classes import server_command
+from ha.custom.clients.messages import OPEN, Call, Response, encode
+from ha.spec.system import CLIENT_PORTS, SystemSpec
+from ha.workload import NotSetUpError
+from ha.world import CLIENTS, Address, Host, Stream, World
+
+PROGRAM = "ha.custom.workloads.sessions:serve"
+_PROCESS = "client"
+_PORT = 61000
+"""Above the ports that the kernel assigns to connections."""
+_POLL_S = 0.05
+
+
+class Deployment(NamedTuple):
+    """The running system. `leaders` returns the nodes that claim to lead now."""
+
+    world: World
+    system: SystemSpec
+    leaders: Callable[[], Awaitable[list[str]]]
+
+    @property
+    def server(self) -> Address:
+        return Address(self.world.address(CLIENTS), _PORT)
+
+
+class Launch(msgspec.Struct, frozen=True):
+    argv: list[str]
+    env: dict[str, str]
+
+
+async def serve(host: Host, config: Launch, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+    """Become the server of the clients. A process that runs trio cannot fork them."""
+    task_status.started()
+    host.processes.execute(config.argv, env=config.env)
+
+
+async def start_server(deployment: Deployment, host: Host, patience_s: float) -> None:
+    """Start the server of the clients unless it runs, and wait until it listens. Raises NotSetUpError."""
+    world, address = deployment.world, deployment.server
+    launch = Launch(*server_command(deployment.system, "serve", address.ip, str(address.port)))
+    with suppress(ValueError):  # another workload has started it
+        await world.boot(CLIENTS, _PROCESS, PROGRAM, msgspec.json.encode(launch))
+    with trio.move_on_after(patience_s):
+        while any(process.name == _PROCESS for process in await world.processes(CLIENTS)):
+            with suppress(ConnectionRefusedError):
+                await (await host.net.dial(address)).aclose()
+                return
+            await trio.sleep(_POLL_S)
+    log = world.read_log(CLIENTS, _PROCESS, 0)[0].strip().splitlines()
+    raise NotSetUpError("the process of the clients did not start: " + " ".join(log[-3:]))
+
+
+def node_of(system: SystemSpec, client: int) -> str:
+    """Return the node of a client. Consecutive numbers get consecutive nodes."""
+    nodes = system.names(system.client_role)
+    return nodes[client % len(nodes)]
+
+
+def isolation_of(system: SystemSpec) -> Isolation | None:
+    """Return the strongest isolation that a system promises."""
+    levels: tuple[Isolation, ...] = get_args(Isolation)
+    return next((level for level in levels if level in system.promises), None)
+
+
+def _target(deployment: Deployment, node: str) -> Target:
+    world, system, client = deployment.world, deployment.system, deployment.system.client
+    requests = {name: text for name, text in (("read", client.read), ("write", client.write)) if text is not None}
+    return Target(
+        node=node,
+        address=world.address(node),
+        addresses=[world.address(name) for name in system.names(system.client_role)],
+        port=client.port or CLIENT_PORTS.get(client.type, 0),
+        timeout_s=client.timeout_s,
+        options=client.options | requests,
+        isolation=isolation_of(system),
+    )
+
+
+class Session:
+    """A client of one node. After an unknown outcome, the next call gets a new instance of the class."""
+
+    def __init__(self, deployment: Deployment, host: Host, number: int) -> None:
+        self.number = number
+        self.node = node_of(deployment.system, number)
+        self.methods: list[str] = []
+        """Those that the class has. Empty until a client has started."""
+        self._target = _target(deployment, self.node)
+        self._server, self._net = deployment.server, host.net
+        self._stream: Stream | None = None
+
+    async def call(self, method: str, *arguments: object, timeout_s: float | None = None) -> Response:
+        """Call a method once. Starting a client and the call itself each have `timeout_s`, or the file's timeout."""
+        timeout_s = timeout_s or self._target.timeout_s
+        if self._stream is None:
+            opened = await self._exchange(Call(OPEN, (self._target,)), timeout_s)
+            if opened.outcome != "ok":
+                await self.kill()
+                return Response("fail", error=f"cannot connect: {opened.error}")
+            self.methods = opened.value
+        if method in ("set_up", "close") and method not in self.methods:
+            return Response("ok")
+        response = await self._exchange(Call(method, arguments), timeout_s)
+        if response.outcome == "info":
+            await self.kill()
+        return response
+
+    async def close(self) -> None:
+        """Let the client close its connections, and end it."""
+        if self._stream is not None:
+            await self.call("close")
+        await self.kill()
+
+    async def kill(self) -> None:
+        stream, self._stream = self._stream, None
+        if stream is not None:
+            await trio.aclose_forcefully(stream)
+
+    async def _exchange(self, call: Call, timeout_s: float) -> Response:
+        with trio.move_on_after(timeout_s):
+            with suppress(OSError, trio.BrokenResourceError):  # reported like the end of the stream
+                if self._stream is None:
+                    self._stream = await self._net.dial(self._server)
+                await self._stream.send_all(encode(call))
+                line = bytearray()
+                while chunk := await self._stream.receive_some():
+                    line += chunk
+                    if line.endswith(b"\n"):
+                        return msgspec.json.decode(line, type=Response)
+            return Response("info", error=f"the process of the client has ended; see logs/{CLIENTS}/{_PROCESS}.log")
+        return Response("info", error=f"no response within {timeout_s:g} s")
