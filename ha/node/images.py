@@ -41,13 +41,21 @@ IMAGES = {
 }
 
 
+def _name(image: str) -> str:
+    return image.partition("@")[0].rpartition("/")[2].partition(":")[0]
+
+
+def is_known(image: str) -> bool:
+    return _name(image) in IMAGES
+
+
 def command_line(image: str, command: Sequence[str] | None, args: Sequence[str] | None) -> list[str]:
     """Return what a container runs. `command` and `args` are those of its manifest. Raises UnknownImageError."""
-    name = image.partition("@")[0].rpartition("/")[2].partition(":")[0]
-    found = IMAGES.get(name)
+    found = IMAGES.get(_name(image))
     if found is None:
         raise UnknownImageError(
-            f"image {image!r} not found: this cluster has no registry; available: {', '.join(IMAGES)}"
+            f"image {image!r} not found: this cluster has no registry; available: {', '.join(IMAGES)}; "
+            "with 'images: stand-in' in the topology, a stand-in runs in its place"
         )
     if command:
         return [*command, *(args or ())]

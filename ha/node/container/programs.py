@@ -207,9 +207,7 @@ async def _agnhost(context: Context, arguments: Sequence[str]) -> int:
         case "liveness":
             return await _serve_http(context, "8080", partial(_answer_liveness, trio.current_time() + _HEALTHY_S))
         case "grpc-health-checking":
-            return await _serve_http(
-                context, options.get("port", "5000"), _answer_netexec, {"/grpc.health.v1.Health/Check": _report_serving}
-            )
+            return await _serve_http(context, options.get("port", "5000"), _answer_netexec, HEALTH_METHODS)
         case "netexec":
             return await _serve_http(context, options.get("http-port", "8080"), _answer_netexec)
     available = "grpc-health-checking, liveness, logs-generator, netexec, pause, serve-hostname"
@@ -262,6 +260,9 @@ async def _serve_http(
 async def _report_serving(call: grpc.Call) -> None:
     await call.receive()
     call.respond(b"\x08\x01")  # status: SERVING
+
+
+HEALTH_METHODS: Mapping[str, grpc.Method] = {"/grpc.health.v1.Health/Check": _report_serving}
 
 
 def _answer_liveness(until_s: float, _context: Context, _request: http.Request) -> http.Response:

@@ -34,6 +34,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     so pods from the API must not use them."""
     daemons: dict[str, Daemon] = {}
     """By image, for pods in the namespace kube-system only."""
+    stand_ins: bool = False
+    """Whether `ha.node.stand_in` runs in place of an unknown image."""
     run_commands: bool = True
     """Whether containers may run commands of this machine. False: other users of the machine can create pods."""
     labels: dict[str, str] = {}

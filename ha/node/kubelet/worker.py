@@ -14,10 +14,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Literal
 
-import msgspec
 import trio
 
-import ha.node.container
 from ha.http import HttpError
 from ha.kube.errors import ApiError
 from ha.kube.events import EventRecorder
@@ -37,11 +35,10 @@ from ha.node.kubelet.inputs import (
     Inputs,
     Read,
     directory_of,
-    expand,
     has_files,
-    host_name,
     token_paths,
 )
+from ha.node.kubelet.launch import COMMAND, STAND_IN, command_config, stand_in_of
 from ha.node.kubelet.pods import (
     component_of,
     containers,
@@ -63,7 +60,6 @@ from ha.node.kubelet.status_manager import StatusManager
 from ha.node.runtime import Container, ContainerConfig, ContainerStartError, ProcessRuntime
 from ha.world import Host
 
-_CONTAINER = "ha.node.container:serve"
 _TOKEN_CHECK_S = 30.0
 _START_RETRY_S = 1.0
 """Minimum delay before a container that failed to start is tried again."""
@@ -289,7 +285,8 @@ class PodWorker:
             component = component_of(container, self._config, is_static=self.is_static)
             if daemon := daemon_of(self.pod, container, self._config):
                 process, component = daemon.process, (daemon.program, daemon.config.encode())
-            program, config = component or (_CONTAINER, await self._container_config(container))
+            launch = component or stand_in_of(self.pod, container, self._config)
+            program, config = launch or (COMMAND, await self._container_config(container))
             initial_results(container)  # fails for malformed probes
             hooks = [parse_handler(hook, container, "") for hook in hooks_of(container)]  # fails for malformed hooks
         except tuple(WAITING_REASONS) as error:
@@ -310,9 +307,11 @@ class PodWorker:
         state.start_error, state.retry_at_s = None, 0.0
         state.awaits_hook, state.image = hooks[0] is not None, container["image"]
         if component is None:
-            self._record(
-                "Pulled", f'Container image "{container["image"]}" already present on machine', container=container
-            )
+            image = f'Container image "{container["image"]}"'
+            if program == STAND_IN:
+                self._record("StandIn", f"{image} is unknown: a stand-in runs in its place", container=container)
+            else:
+                self._record("Pulled", f"{image} already present on machine", container=container)
             self._record("Created", f"Created container: {container['name']}", container=container)
             self._record("Started", f"Started container {container['name']}", container=container)
         for older in self._attempts(container["name"])[:-2]:
@@ -326,26 +325,9 @@ class PodWorker:
         if not self._config.run_commands and (has_commands(container) or not is_stand_in(argv)):
             raise InputError(NO_COMMANDS)
         pod_ip = self._runtime.assign_address(self.uid)
-        inputs = self._inputs()
+        inputs, files = self._inputs(), resolver_files(self.pod, pod_ip, self._host.address)
         services = {} if self._names is None else await self._names.environment(self.pod)
-        environment = await inputs.environment(container, services)
-        mounts = await inputs.mounts(container, environment)
-        security = self.pod["spec"].get("securityContext", {}) | container.get("securityContext", {})
-        config = ha.node.container.Config(
-            host_name=host_name(self.pod),
-            argv=[expand(word, environment) for word in argv],
-            environment=environment,
-            directory=container.get("workingDir") or "/",
-            mounts=[*mounts, *inputs.mount_message(container, mounts)],
-            files=resolver_files(self.pod, pod_ip, self._host.address),
-            has_nginx="nginx" in command_line(container["image"], None, None),
-            user=security.get("runAsUser", 0),
-            group=security.get("runAsGroup", 0),
-            read_only=security.get("readOnlyRootFilesystem", False),
-            stdin=bool(container.get("stdin")),
-            terminal=bool(container.get("tty")),
-        )
-        return msgspec.json.encode(config)
+        return await command_config(self.pod, container, argv, inputs, services, files)
 
     def _inputs(self) -> Inputs:
         ip = self._runtime.pod_sandbox_ip(self.uid)
