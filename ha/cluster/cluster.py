@@ -11,6 +11,7 @@ from contextlib import aclosing
 import trio
 
 from ha.check.exits import FAILED_PROBE
+from ha.cluster.apply import apply_manifests
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.exit_causes import ExitCauses
 from ha.cluster.final import Inspection
@@ -30,6 +31,7 @@ from ha.kube.kinds import CONFIG_MAP, NODE, Object
 from ha.kube.taints import UNINITIALIZED, has_taint
 from ha.spec import Experiment, Topology
 from ha.spec.faults import FAULT_KINDS
+from ha.spec.manifests import read_manifests
 from ha.spec.rules import hits_member_links
 from ha.spec.timings import grace_period_s
 from ha.system import EventLog, Supervisor, poll_ready
@@ -37,6 +39,7 @@ from ha.workload import Context, Driver
 from ha.world import Credentials, Host, ProcessExit, World
 
 _PROBE_KEY = b"ha-ready"
+_APPLY_TIMEOUT_S = 20.0
 
 
 class _Clients:
@@ -81,9 +84,9 @@ class _Clients:
 
 
 class Cluster(Supervisor):
-    """The nodes of a plan. See `ha.system.Running` for the methods."""
+    """The nodes of a plan. See `ha.system.Running` for the methods. `manifests`: the paths that experiments apply."""
 
-    def __init__(self, world: World, plan: Plan) -> None:
+    def __init__(self, world: World, plan: Plan, manifests: Sequence[str] = ()) -> None:
         timings = plan.topology.timings
         restart_s = timings.container_backoff_max
         if not plan.topology.is_hardened:  # an API server backs off as well, while its etcd does
@@ -96,6 +99,8 @@ class Cluster(Supervisor):
         self.credentials: Mapping[int, Credentials] = plan.certificates.admin
         self.ready_limit_s = plan.control_plane.ready_limit_s
         self._is_set_up = False
+        self._is_new = True
+        self._manifests = manifests
         self._without_proxy = plan.kubernetes_nodes
         """The nodes on which kube-proxy has not been seen yet."""
 
@@ -112,7 +117,7 @@ class Cluster(Supervisor):
             disk_faults=experiments is None
             or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults),
         )
-        return cls(world, planned)
+        return cls(world, planned, [path for one in experiments or () for path in one.manifests])
 
     def exit_cause(self, node: str, end: ProcessExit) -> str | None:
         is_component = node in self.nodes and end.name in self.nodes[node].components
@@ -169,9 +174,22 @@ class Cluster(Supervisor):
 
         The API servers also work while one member of an external etcd is down, so each member is queried directly.
         Nodes stay Ready for their grace period after the store fails, so only a write shows that it works.
+
+        The first call then applies the user's manifests. It raises SpecError if the API server rejects an object.
         """
         async with aclosing(_Clients(host, self.plan)) as clients:
             await poll_ready(lambda: self._problems(host, clients), timeout_s, on_wait)
+        if self._is_new:
+            self._is_new = False
+            await self._apply(host, self.plan.topology.manifests, on_wait)
+            await self._apply(host, self._manifests, on_wait)
+
+    async def _apply(self, host: Host, paths: Sequence[str], on_wait: Callable[[str], None]) -> None:
+        if paths:
+            assert self.plan.endpoint is not None, "ha.spec rejects manifests without a control plane"
+            client = KubeClient(host.net, self.plan.endpoint, user_agent="ha", timeout_s=_APPLY_TIMEOUT_S)
+            async with aclosing(client):
+                await apply_manifests(client, read_manifests(paths), on_wait)
 
     async def unready(self, host: Host, nodes: Collection[str]) -> list[str]:
         """Describe the etcd members and API servers on these nodes that are not ready."""

@@ -20,6 +20,7 @@ from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BA
 from ha.cluster.probes import probe_credentials
 from ha.history.result import NodeRecord
 from ha.node import kubelet
+from ha.node.kubelet.launch import COMMAND, STAND_IN
 from ha.spec import Role, Topology
 from ha.spec.engines import engine_of, real_engines
 from ha.system import NodePlan
@@ -27,12 +28,13 @@ from ha.system.engine import Engine
 from ha.world import Address
 
 KUBELET = "ha.node.kubelet:serve"
-_CONTAINER = "ha.node.container:serve"
 _STATIC_POD_ENGINES: list[Engine[Plan]] = [*STORES.values(), CONTROL_PLANES["embedded"]]
 STATIC_POD_IMAGES = manifests.images(dict(sorted(one for e in _STATIC_POD_ENGINES for one in e.programs.items())))
 """Image to program, for the cluster's static pods only."""
-PROGRAMS = {KUBELET, _CONTAINER, manifests.PROXY, *manifests.POD_IMAGES.values(), *STATIC_POD_IMAGES.values()}.union(
-    *(engine.programs.values() for engine in BALANCERS.values())
+PROGRAMS = {KUBELET, COMMAND, STAND_IN, manifests.PROXY}.union(
+    manifests.POD_IMAGES.values(),
+    STATIC_POD_IMAGES.values(),
+    *(engine.programs.values() for engine in BALANCERS.values()),
 )
 _READ_IDLE_S = 30.0
 """Silence after which client-go pings its connection."""
@@ -195,6 +197,7 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
         images=manifests.POD_IMAGES,
         static_pod_images=STATIC_POD_IMAGES | manifests.images(draft.control_plane.programs),
         daemons=daemons,
+        stand_ins=draft.topology.images == "stand-in",
         run_commands=tls is not None or checks_owners,
         labels=labels,
         taints=taints,

@@ -17,7 +17,7 @@ after that time. If the end is late by half that time, the client resets itself.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from math import ceil, inf
@@ -37,6 +37,7 @@ EventType: TypeAlias = Literal["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]
 
 _JSON = "application/json"
 _MERGE_PATCH = "application/merge-patch+json"
+_APPLY_PATCH = "application/apply-patch+yaml"
 _DURATIONS_S = (0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 4, 8, 15, 30, 60)
 """Buckets, as upstream."""
 _IDLE_MAX = 32
@@ -185,6 +186,22 @@ class KubeClient:
         """Apply a merge patch (RFC 7386)."""
         path = kind.path(namespace, name, subresource)
         return await self._call("PATCH", path, patch, content_type=_MERGE_PATCH)
+
+    async def apply(self, kind: Kind, obj: Object, *, manager: str) -> Object:
+        """Create or change an object by server-side apply. Takes over conflicting fields, and rejects unknown ones."""
+        path = kind.path(obj["metadata"].get("namespace"), obj["metadata"]["name"])
+        query = {"fieldManager": manager, "fieldValidation": "Strict", "force": "true"}
+        return await self._call("PATCH", path, _typed(kind, obj), query=query, content_type=_APPLY_PATCH)
+
+    async def discover(self, api_version: str) -> Sequence[Kind]:
+        """Return the kinds that the server has in a version of a group, such as ``apps/v1``."""
+        group, _, version = api_version.rpartition("/")
+        resources = (await self._call("GET", f"/apis/{api_version}" if group else f"/api/{version}")).get("resources")
+        return [
+            Kind(group, version, one["kind"], one["name"], one["namespaced"])
+            for one in resources or []
+            if "/" not in one["name"]
+        ]
 
     async def delete(
         self,

@@ -29,6 +29,7 @@ from ha.spec.foreign import own_document
 from ha.spec.limits import check_benchmark, check_totals
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
+from ha.spec.operator_rules import with_manifests
 from ha.spec.override import fit_timings, override_topology, without_tls
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
 from ha.spec.system_file import SystemFile, default_experiment
@@ -298,6 +299,7 @@ class _FileLoader:
         if topology is None:
             return None
         rules.topology(topology, self._problems.report)
+        topology = with_manifests(topology, self._path, self._problems, ROOT)
         return implied.complete_topology(topology, self._root, self._path)
 
     def _system(self) -> Topology | None:
@@ -318,7 +320,7 @@ class _FileLoader:
         """Check and keep the experiment in the field ``experiment``. Returns whether it is within the limits."""
         if not self._is_within_limits(experiment, "experiment"):
             return False
-        self._inline_experiment = experiment
+        self._inline_experiment = with_manifests(experiment, self._path, self._problems, "experiment")
         prefix = "experiment."
         present = {field.removeprefix(prefix) for field in self._problems.lines if field.startswith(prefix)}
         rules.experiment(experiment, present, self._problems.within("experiment"))
@@ -334,7 +336,7 @@ class _FileLoader:
             topology = self._reference(name, Topology, f"topologies[{i}]")
             if topology is not None:
                 rules.combination(topology, experiment, report)
-        return experiment
+        return with_manifests(experiment, self._path, self._problems, ROOT)
 
     def _is_within_limits(self, experiment: Experiment, path: str) -> bool:
         """Check the totals. This comes before the rules, which may list every injection of a fault."""
@@ -350,8 +352,9 @@ class _FileLoader:
         assert isinstance(root, parse.Mapping)
         if isinstance(file.topology, Topology):
             rules.topology(file.topology, report := self._problems.within("topology"))
+            inline = with_manifests(file.topology, self._path, self._problems, "topology")
             topology: Topology | None = (
-                implied.complete_topology(file.topology, root.entries["topology"].value, self._path)
+                implied.complete_topology(inline, root.entries["topology"].value, self._path)
                 if file.topology.system is None
                 else implied.complete_system(file.topology.system, self._path, report)
             )
@@ -361,7 +364,7 @@ class _FileLoader:
         if isinstance(file.experiment, Experiment):
             if not self._check_inline(file.experiment):
                 return None
-            experiment: Experiment | None = file.experiment
+            experiment: Experiment | None = self._inline_experiment
         else:
             experiment = self._reference(file.experiment, Experiment, "experiment")
         rules.scenario(file, self._problems.report)

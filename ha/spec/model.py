@@ -17,6 +17,7 @@ from msgspec import Meta, field
 from ha.spec.control_plane import ControlPlane
 from ha.spec.engine_fields import Etcd, LoadBalancer
 from ha.spec.expect import Expect
+from ha.spec.operators import ExperimentManifests, Images, TopologyManifests
 from ha.spec.system import SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
@@ -93,6 +94,8 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "this. With a real control plane the default is namespaces."
         ),
     ] = "loopback"
+    images: Images = "known"
+    manifests: TopologyManifests = []
     timings_name: Annotated[TimingsName, Meta(extra={"derived": True})] = "upstream"
     description: Annotated[str, Meta(description="A text for readers.")] = ""
     system_or_unset: Annotated[SystemSpec | msgspec.UnsetType, Meta(extra={"derived": True})] = field(
@@ -393,6 +396,7 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     duration_s: Annotated[Period, Meta(description="How long the load runs.")] = field(name="duration")
     workloads: Annotated[list[Workload], Meta(min_length=1, description="The clients.")]
     faults: Annotated[list[Fault], Meta(description="The schedule. Empty: measure the undisturbed cluster.")]
+    manifests: ExperimentManifests = []
     missed_faults: Annotated[
         Literal["inconclusive", "ignored"],
         Meta(

@@ -86,11 +86,11 @@ Node: TypeAlias = Scalar | Sequence | Mapping
 
 def parse_all(path: Path) -> list[Node]:
     """Return the documents of a file, without empty ones such as that after a final ``---``. Raises SpecError."""
-    text = _text(path)
+    text = read_text(path)
     try:
         documents = list(yaml.compose_all(text, Loader=_Loader))
     except yaml.YAMLError as error:
-        raise SpecError([_syntax(path, text, error)]) from None
+        raise SpecError([syntax_problem(path, text, error)]) from None
     tree = _Tree(str(path))
     roots = [tree.node(document, ROOT) for document in documents]
     if tree.problems:
@@ -111,7 +111,9 @@ def only_document(path: Path, documents: abc.Sequence[Node]) -> Node:
     return documents[0]
 
 
-def _text(path: Path) -> str:
+def read_text(path: Path, *, mebibytes_max: int = MAX_BYTES >> 20) -> str:
+    """Raises SpecError."""
+
     def refuse(message: str, allowed: str = "a YAML file") -> SpecError:
         return SpecError([Problem(file=str(path), field=ROOT, message=message, allowed=allowed)])
 
@@ -122,8 +124,8 @@ def _text(path: Path) -> str:
             raise refuse("no such file")
         if not path.is_file():
             raise refuse("is not a regular file")
-        if path.stat().st_size > MAX_BYTES:
-            raise refuse("is larger than 1 MiB", "at most 1 MiB")
+        if path.stat().st_size > mebibytes_max << 20:
+            raise refuse(f"is larger than {mebibytes_max} MiB", f"at most {mebibytes_max} MiB")
         data = path.read_bytes()
     except OSError as error:
         raise refuse(f"cannot be read: {error.strerror}") from None
@@ -136,7 +138,7 @@ def _text(path: Path) -> str:
     return text
 
 
-def _syntax(path: Path, text: str, error: yaml.YAMLError) -> Problem:
+def syntax_problem(path: Path, text: str, error: yaml.YAMLError) -> Problem:
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     parts = [getattr(error, "context", None), getattr(error, "problem", None)]
     message = ": ".join(part for part in parts if part) or str(error).splitlines()[0]

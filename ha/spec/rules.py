@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
-from ha.spec import faults, system_rules
+from ha.spec import faults, operator_rules, system_rules
 from ha.spec.durations import format_duration
 from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engines
 from ha.spec.expect import Bound
@@ -55,6 +55,7 @@ def topology(spec: Topology, report: Report) -> None:
         report(where, f"found {spec.count('load-balancer')} load balancers", allowed="at most one")
     _check_timings(spec.timings, report)
     _check_engines(spec, report)
+    operator_rules.check_has_api(spec, spec, report)
 
 
 def _check_engines(spec: Topology, report: Report) -> None:
@@ -214,6 +215,7 @@ def _check_bound(path: str, bound: Bound, report: Report) -> None:
 
 def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     """Report targets, workloads and expectations that the topology does not support."""
+    operator_rules.check_has_api(topology, spec, report)
     for i, fault in enumerate(spec.faults):
         _check_fault(topology, fault, f"faults[{i}]", report)
     if topology.system is not None:
