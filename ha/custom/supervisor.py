@@ -14,7 +14,7 @@ from ha.custom.node import SET_UP_MARK
 from ha.custom.probes import describe_status
 from ha.spec.system import SystemSpec
 from ha.system import NodePlan, Supervisor
-from ha.world import Evidence, HoldKind, ProcessExit, ProcessInfo, Signal
+from ha.world import Evidence, HoldKind, ProcessExit, ProcessInfo, Signal, World
 from ha.world.real.world import RealWorld
 
 _BACKOFF_S = 0.5
@@ -99,13 +99,17 @@ class SystemSupervisor(Supervisor):
         return node not in self.given_up
 
     def log_end(self, node: str) -> str:
-        """Return the last lines of the latest start of a node that wrote any, as a paragraph of an error message."""
-        text, _ = self.world.read_log(node, self.nodes[node].process, 0)
-        starts = [part for part in _OWN_LINE.split(text)[::2] if part.strip()]
-        if not starts:
-            return f"\n    the log of {node} is empty"
-        lines = [_printable(line[:_LINE_CHARACTERS]) for line in starts[-1].rstrip().split("\n")[-_LOG_LINES:]]
-        return f"\n    the log of {node} ends with:" + "".join(f"\n      {line}" for line in lines)
+        return log_end(self.world, node, self.nodes[node].process)
+
+
+def log_end(world: World, node: str, process: str) -> str:
+    """Return the last lines of the latest start of a process that wrote any, as a paragraph of an error message."""
+    text, _ = world.read_log(node, process, 0)
+    starts = [part for part in _OWN_LINE.split(text)[::2] if part.strip()]
+    if not starts:
+        return f"\n    the log of {node} is empty"
+    lines = [_printable(line[:_LINE_CHARACTERS]) for line in starts[-1].rstrip().split("\n")[-_LOG_LINES:]]
+    return f"\n    the log of {node} ends with:" + "".join(f"\n      {line}" for line in lines)
 
 
 def _printable(line: str) -> str:

@@ -7,8 +7,10 @@ from contextlib import AbstractContextManager, nullcontext
 
 import trio
 
+from ha.custom import workloads
 from ha.custom.node import PROGRAM
 from ha.custom.plan import plan_node, scope_of
+from ha.custom.promises import CHECKERS
 from ha.custom.supervisor import SystemSupervisor
 from ha.custom.view import View, pause_s
 from ha.history import Operation
@@ -45,8 +47,6 @@ class RunningSystem:
         return View(host, self._system, self._nodes, self._scopes, self._running_since)
 
     def driver(self, context: Context) -> Driver:
-        from ha.custom import workloads  # noqa: PLC0415
-
         async def leaders() -> list[str]:
             role = self._system.leader_role
             if role is None:
@@ -112,12 +112,7 @@ def _describe(unready: Mapping[str, str]) -> list[str]:
 
 class _Custom:
     programs: Collection[str] = (PROGRAM,)
-
-    @property
-    def checkers(self):  # noqa: ANN202
-        from ha.custom.promises import CHECKERS  # noqa: PLC0415
-
-        return CHECKERS
+    checkers = CHECKERS
 
     def deploy(
         self,
