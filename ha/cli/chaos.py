@@ -1,10 +1,11 @@
-"""``ha chaos``: inject a fault into a running cluster."""
+"""``ha chaos``: inject a fault into a running cluster, or undo one."""
 
 from __future__ import annotations
 
 import argparse
 import signal
 import sys
+from collections.abc import Sequence
 from functools import partial
 
 import msgspec
@@ -13,7 +14,9 @@ import trio
 
 from ha.cli import errors
 from ha.cli.errors import CommandError
+from ha.cli.json_output import show_json
 from ha.cli.local_clusters import running_cluster
+from ha.cli.repeat import command
 from ha.history import FaultEvent, ProcessRestart
 from ha.report.text import evidence_summary, fault_progress
 from ha.spec import Fault, Topology, rules
@@ -21,21 +24,54 @@ from ha.spec.durations import EXAMPLES, parse_duration
 from ha.spec.faults import INSTANT, crash_hint, is_crash
 from ha.spec.problems import Problem, Problems, SpecError
 from ha.spec.types import describe_type
+from ha.system.state import SystemState
 from ha.world import Address
 
 _PERIODS = ("for", "latency", "jitter", "offset")
 _FIGURES = ("bytes_per_s", "rate", "share")
 _EVENTS: msgspec.json.Decoder[FaultEvent | ProcessRestart] = msgspec.json.Decoder(FaultEvent | ProcessRestart)
+_RESPONSE: msgspec.json.Decoder[list[FaultEvent] | None] = msgspec.json.Decoder(list[FaultEvent] | None)
 
 
 def chaos(arguments: argparse.Namespace) -> int:
+    if arguments.undo is not None and (arguments.fault is not None or arguments.detach):
+        raise CommandError("--undo takes no fault and no --detach, only the number of a fault", errors.BAD_INPUT)
     state = running_cluster(arguments.name)
+    if arguments.undo is not None:
+        events = trio.run(undo, state, None if arguments.undo == "all" else int(arguments.undo))
+        if not events and not arguments.json:
+            print("nothing to undo")
+        return _report(events, as_json=arguments.json)
     fault = parse_fault(arguments, state.shape)
     if (lost := rules.wiped_majority(state.shape, fault)) is not None:
         print(f"ha: note: this {lost}. Afterwards run 'ha down' and 'ha up'", file=sys.stderr)
     if is_crash(fault) and fault.for_s is not None:
         print(f"ha: note: {crash_hint(fault)}", file=sys.stderr)
-    return trio.run(partial(_inject, Address.parse(state.chaos), state.token, fault))
+    if not arguments.detach:
+        return trio.run(partial(_hold, state, fault, as_json=arguments.json))
+    events = trio.run(inject, state, fault)
+    code = _report(events, as_json=arguments.json)
+    if code == errors.OK and not arguments.json and fault.fault not in INSTANT and not is_crash(fault):
+        print(f"to undo it: {command(['chaos', '--name', state.name, '--undo', str(events[0].index)])}")
+    return code
+
+
+async def inject(state: SystemState, fault: Fault) -> list[FaultEvent]:
+    """Inject a fault and leave it in force. Returns the injection and, if that is not attested, the undo.
+
+    Raises CommandError.
+    """
+    events = await _request(state, b"detach " + _encode(fault), f"a detached {fault.fault}")
+    assert events
+    return events
+
+
+async def undo(state: SystemState, index: int | None) -> list[FaultEvent]:
+    """Undo one fault, or with None all. Returns the events of the undo, even if it is over. Raises CommandError."""
+    events = await _request(state, b"undo " + msgspec.json.encode(index), "the undo")
+    if events is None:
+        raise CommandError(f"--undo: cluster {state.name} has no fault {index}", errors.BAD_INPUT)
+    return events
 
 
 def parse_fault(arguments: argparse.Namespace, topology: Topology) -> Fault:
@@ -78,36 +114,55 @@ def _problem(field: str, message: str, allowed: str = "") -> Problem:
     return Problem(file="chaos", field=field, message=message, allowed=allowed)
 
 
-async def _inject(place: Address, token: str, fault: Fault) -> int:
-    """Send the fault to the keeper and print its events. Ctrl-C undoes the fault."""
-    events: list[FaultEvent] = []
+def _encode(fault: Fault) -> bytes:
+    """A cluster of an earlier release rejects the fields that were added since, even without a value."""
+    return msgspec.json.encode({name: value for name, value in msgspec.to_builtins(fault).items() if value is not None})
+
+
+async def _send(state: SystemState, request: bytes) -> trio.SocketStream:
+    """Send a request to the keeper: see `ha.experiment.manual_faults`. Returns the stream of its response."""
+    address = Address.parse(state.chaos)
     try:
-        stream = await trio.open_tcp_stream(place.ip, place.port)
+        stream = await trio.open_tcp_stream(address.ip, address.port)
     except OSError as error:
         raise CommandError(
             f"the background process of the cluster does not respond: {error}", errors.INCONCLUSIVE
         ) from error
-    # A cluster of an earlier release rejects the fields that were added since, even without a value.
-    fields = {name: value for name, value in msgspec.to_builtins(fault).items() if value is not None}
-    async with stream, trio.open_nursery() as nursery:
-        await stream.send_all(f"{token} ".encode() + msgspec.json.encode(fields) + b"\n")
+    await stream.send_all(f"{state.token} ".encode() + request + b"\n")
+    return stream
+
+
+async def _request(state: SystemState, request: bytes, what: str) -> list[FaultEvent] | None:
+    try:
+        async with await _send(state, request) as stream:
+            response = b"".join([data async for data in stream])
+    except trio.BrokenResourceError as error:
+        raise CommandError(f"cluster {state.name} stopped during {what}", errors.INCONCLUSIVE) from error
+    if not response.endswith(b"\n"):
+        raise _not_accepted(what)
+    return _RESPONSE.decode(response)
+
+
+def _not_accepted(what: str) -> CommandError:
+    message = f"the cluster did not accept {what}. If an older version started it, run 'ha down' and 'ha up'"
+    return CommandError(message, errors.INCONCLUSIVE)
+
+
+async def _hold(state: SystemState, fault: Fault, *, as_json: bool) -> int:
+    """Inject a fault and print its events until it is undone. Ctrl-C undoes it."""
+    events: list[FaultEvent] = []
+    async with await _send(state, _encode(fault)) as stream, trio.open_nursery() as nursery:
         nursery.start_soon(_undo_on_interrupt, stream)
         buffer = b""
         async for data in stream:
             *lines, buffer = (buffer + data).split(b"\n")
-            for line in lines:
-                event = _EVENTS.decode(line)
+            for event in map(_EVENTS.decode, lines):
                 if isinstance(event, FaultEvent):
                     events.append(event)
-                    _show(event, is_crash=is_crash(fault))
-                else:
-                    print(f"{event.process}: restarted by the {event.by} after {event.after_s:.2f} s", flush=True)
+                _show(event, is_crash=is_crash(fault), as_json=as_json)
         nursery.cancel_scope.cancel()
     if not events:
-        raise CommandError(
-            f"the cluster did not accept {fault.fault}. If an older version started it, run 'ha down' and 'ha up'",
-            errors.INCONCLUSIVE,
-        )
+        raise _not_accepted(fault.fault)
     complete = len(events) == (1 if fault.fault in INSTANT else 2)
     return errors.OK if complete and all(event.attested for event in events) else errors.INCONCLUSIVE
 
@@ -120,7 +175,21 @@ async def _undo_on_interrupt(stream: trio.SocketStream) -> None:
             break
 
 
-def _show(event: FaultEvent, *, is_crash: bool = False) -> None:
+def _report(events: Sequence[FaultEvent], *, as_json: bool) -> int:
+    """Print events. Returns the exit code."""
+    for event in events:
+        _show(event, as_json=as_json)
+    return errors.OK if all(event.attested for event in events) else errors.INCONCLUSIVE
+
+
+def _show(event: FaultEvent | ProcessRestart, *, is_crash: bool = False, as_json: bool = False) -> None:
+    if as_json:
+        show_json(event)
+        sys.stdout.flush()
+        return
+    if isinstance(event, ProcessRestart):
+        print(f"{event.process}: restarted by the {event.by} after {event.after_s:.2f} s", flush=True)
+        return
     are_running = all(isinstance(seen, dict) and "running" in seen for seen in event.evidence.values())
     if is_crash and event.action == "undo" and event.attested and are_running:
         return  # there was nothing to undo

@@ -27,6 +27,7 @@ _COMMANDS = {
     "report": "ha.cli.report:report",
     "up": "ha.cli.clusters:up",
     "status": "ha.cli.status:status",
+    "wait": "ha.cli.wait:wait",
     "top": "ha.cli.top:top",
     "down": "ha.cli.clusters:down",
     "chaos": "ha.cli.chaos:chaos",

@@ -16,11 +16,12 @@ from os import environ  # noqa: TID251  (shows how ha was started)
 
 def command(arguments: Sequence[str]) -> str:
     """``ha`` with these arguments, quoted for a shell."""
-    return shlex.join([*_program(), *arguments])
+    return shlex.join([*program("ha"), *arguments])
 
 
-def _program() -> list[str]:
+def program(name: str) -> list[str]:
+    """The words that start a program of this environment."""
     uv = environ.get("UV")
     if uv is None or environ.get("VIRTUAL_ENV") != sys.prefix:
-        return ["ha"]
-    return ["uv" if shutil.which("uv") else uv, "run", "ha"]
+        return [name]
+    return ["uv" if shutil.which("uv") else uv, "run", name]

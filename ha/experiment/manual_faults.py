@@ -5,6 +5,10 @@ receives one line for each event: the injection, the restart of each killed proc
 side, the fault is undone: so no fault outlives the command that injected it. A crash of single processes ends as soon
 as all of them run again.
 
+Two other requests get one line in response, a list of events. ``TOKEN detach FAULT`` leaves the fault in force, unless
+it was not attested. ``TOKEN undo INDEX`` waits for the undo of one fault, or with ``null`` of all that are in force.
+The response is ``null`` if no fault has that index.
+
 The listener refuses other users. The token also keeps out Pods, which run as the owner of the cluster.
 """
 
@@ -24,7 +28,7 @@ from ha.chaos.injector import has_seen
 from ha.history import Event, FaultEvent, ProcessRestart
 from ha.spec import Fault, Topology, rules
 from ha.spec.faults import INSTANT, is_crash
-from ha.spec.problems import Problems
+from ha.spec.problems import Problems, SpecError
 from ha.system import Running
 from ha.world import Host, Listener, Random, Stream
 
@@ -40,6 +44,8 @@ class ManualFault(msgspec.Struct, frozen=True, kw_only=True):
     fault: Fault
     scope: trio.CancelScope
     """Its cancellation undoes the fault."""
+    events: list[FaultEvent] = []
+    ended: trio.Event = msgspec.field(default_factory=trio.Event)
 
 
 class ManualFaults:
@@ -86,6 +92,7 @@ class ManualFaults:
                 on_restart(numbered)
                 crashed.remove(numbered.process)
             else:
+                manual.events.append(numbered)
                 emit(numbered)
                 if numbered.action == "undo" or fault.fault in INSTANT or not numbered.nodes:
                     manual.scope.cancel()
@@ -97,8 +104,11 @@ class ManualFaults:
         random = Random(self._host.random.getrandbits(64))
         view = self._running.view(self._host)
         injector = Injector(self._running.supervisor, view, random, emit=record, now_s=self._now_s)
-        with manual.scope:
-            await injector.run([fault], load_s=inf)
+        try:
+            with manual.scope:
+                await injector.run([fault], load_s=inf)
+        finally:
+            manual.ended.set()
 
     def undo(self, index: int) -> None:
         """Undo a fault in the background."""
@@ -111,32 +121,67 @@ class ManualFaults:
 
     async def serve(self, listener: Listener, topology: Topology) -> None:
         """Serve ``ha chaos`` until cancelled. Then undo its faults. Rejects faults that do not fit the topology."""
-        await trio.serve_listeners(partial(self._serve_one, topology), [listener])
+        async with trio.open_nursery() as detached:
+            await trio.serve_listeners(partial(self._serve_one, topology, detached), [listener])
 
-    async def _serve_one(self, topology: Topology, stream: Stream) -> None:
+    async def _serve_one(self, topology: Topology, detached: trio.Nursery, stream: Stream) -> None:
         async with stream:
             try:
-                token, _, text = (await _read_line(stream)).partition(b" ")
+                token, _, request = (await _read_line(stream)).partition(b" ")
+                verb, _, argument = request.partition(b" ")
                 if not compare_digest(token, self.token.encode()):
                     self._host.log("fault rejected: wrong token")
                     return
-                fault = msgspec.json.decode(text, type=Fault)
-            except (msgspec.MsgspecError, trio.BrokenResourceError) as error:
+                index = msgspec.json.decode(argument, type=int | None) if verb == b"undo" else None
+                fault = None if verb == b"undo" else _decode(argument if verb == b"detach" else request, topology)
+            except (msgspec.MsgspecError, SpecError, trio.BrokenResourceError) as error:
                 self._host.log("invalid fault", error=str(error))
                 return
-            problems = Problems("fault")
-            rules.manual_fault(topology, fault, problems.report)
-            if problems.found:
-                self._host.log("invalid fault", error=str(problems.found[0]))
-                return
-            to_send, events = trio.open_memory_channel[_Progress](inf)
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._send, events, stream)
-                async with trio.open_nursery() as running:
-                    running.start_soon(self._cancel_at_end, stream, running.cancel_scope)
-                    with to_send:
-                        await self.run(fault, to_send.send_nowait, to_send.send_nowait)
-                    running.cancel_scope.cancel()
+            if fault is None:
+                await self._respond(stream, await self._undo_and_wait(index))
+            elif verb == b"detach":
+                await self._respond(stream, await self._detach(fault, detached))
+            else:
+                await self._hold(fault, stream)
+
+    async def _hold(self, fault: Fault, stream: Stream) -> None:
+        """Keep a fault in force for as long as the client is connected."""
+        to_send, events = trio.open_memory_channel[_Progress](inf)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._send, events, stream)
+            async with trio.open_nursery() as running:
+                running.start_soon(self._cancel_at_end, stream, running.cancel_scope)
+                with to_send:
+                    await self.run(fault, to_send.send_nowait, to_send.send_nowait)
+                running.cancel_scope.cancel()
+
+    async def _detach(self, fault: Fault, nursery: trio.Nursery) -> list[FaultEvent]:
+        """Inject a fault and leave it in force. One without evidence is undone: a part of it may have worked."""
+        to_send, events = trio.open_memory_channel[FaultEvent](inf)
+        nursery.start_soon(self.run, fault, to_send.send_nowait)
+        injection = await events.receive()
+        return [injection] if injection.attested else [injection, *(await self._undo_and_wait(injection.index) or [])]
+
+    async def _undo_and_wait(self, index: int | None) -> list[FaultEvent] | None:
+        """Undo one fault, or all that are in force, the latest first. Returns the events, also of an earlier undo."""
+        if index is None:
+            chosen = [number for number, one in enumerate(self.injected) if not one.ended.is_set()]
+        elif 0 <= index < len(self.injected):
+            chosen = [index]
+        else:
+            return None
+        events: list[FaultEvent] = []
+        for number in reversed(chosen):
+            self.undo(number)
+            await self.injected[number].ended.wait()
+            events += [event for event in self.injected[number].events if event.action == "undo"]
+        return events
+
+    async def _respond(self, stream: Stream, events: list[FaultEvent] | None) -> None:
+        try:
+            await stream.send_all(msgspec.json.encode(events) + b"\n")
+        except trio.BrokenResourceError:
+            self._host.log("client disconnected before its fault was reported")
 
     async def _cancel_at_end(self, stream: Stream, scope: trio.CancelScope) -> None:
         """Undo the fault when the client closes its side."""
@@ -153,6 +198,15 @@ class ManualFaults:
                 await stream.send_all(msgspec.json.encode(event) + b"\n")
         except trio.BrokenResourceError:
             self._host.log("client disconnected before its fault was reported")
+
+
+def _decode(text: bytes, topology: Topology) -> Fault:
+    """Raises MsgspecError, and SpecError if the fault does not fit the topology."""
+    fault = msgspec.json.decode(text, type=Fault)
+    problems = Problems("fault")
+    rules.manual_fault(topology, fault, problems.report)
+    problems.raise_any()
+    return fault
 
 
 async def _read_line(stream: Stream) -> bytes:

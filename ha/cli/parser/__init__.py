@@ -32,6 +32,7 @@ _COMMANDS = (
     runs.add_report,
     clusters.add_up,
     clusters.add_status,
+    clusters.add_wait,
     clusters.add_top,
     clusters.add_down,
     clusters.add_chaos,

@@ -42,3 +42,24 @@ def test_event_is_printed_with_its_duration(capsys: pytest.CaptureFixture[str]) 
 def test_negative_duration_is_accepted(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["chaos", "clock-offset", "control-plane-1", "--offset", "-30s"]) == errors.INCONCLUSIVE
     assert "does not respond" in capsys.readouterr().err
+
+
+def test_option_may_stand_between_fault_and_target(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["chaos", "pause", "--for", "1s", "worker-1"]) == errors.INCONCLUSIVE
+    assert "does not respond" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("words", ["", "pause", "--detach", "--undo pause worker-1", "--undo -1"])
+def test_needs_a_fault_and_a_target_or_undo(words: str) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        main(["chaos", *words.split()])
+
+
+@pytest.mark.parametrize("words", ["pause worker-1 --undo", "--undo --detach"])
+def test_undo_injects_nothing(words: str) -> None:
+    assert main(["chaos", *words.split()]) == errors.BAD_INPUT
+
+
+def test_component_is_checked_against_the_topology(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["chaos", "kill", "worker-1", "--component", "kublet"]) == errors.BAD_INPUT
+    assert "did you mean 'kubelet'?" in capsys.readouterr().err
