@@ -44,6 +44,7 @@ nav:
       - Compare topologies: how-to/compare.md
       - Search for bugs: how-to/fuzz.md
       - Check a recorded history: how-to/check-a-history.md
+      - Test from Python, pytest or a script: how-to/python.md
       - Run in CI: how-to/ci.md
       - Troubleshoot: how-to/troubleshooting.md
   - Reference:

@@ -1,0 +1,100 @@
+"""The guard: executes one command for a program, and later stops every process that the command left.
+
+``python -m ha.api.guard OWNER CLUSTER WORD...`` executes ``ha WORD...``, and then writes its exit code to stderr.
+It waits for SIGTERM or for the end of its parent OWNER. Finally it stops all its descendants, including the keeper of
+``ha up``, which it has adopted. It deletes the files of CLUSTER, unless that argument is empty.
+
+It has its own session, so Ctrl-C and a kill of the owner's process group do not reach it. It polls the pid of its
+parent. Rejected: ``PR_SET_PDEATHSIG`` (it fires when the *thread* that started us ends), and a pipe from the owner (the
+owner's forks keep it open).
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+import sys
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+EXITED = "ha-exit-code "
+"""The beginning of the line with the exit code."""
+_PR_SET_CHILD_SUBREAPER = 36
+_POLL_S = 0.2
+_GRACE_S = 15.0
+"""Longer than an interrupted ``ha up`` waits for its keeper."""
+
+
+def _main(owner: int, cluster: str, words: Sequence[str]) -> None:
+    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # importing `lifeline` would delay every command
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if the owner ignores it, exit codes are lost
+    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM, signal.SIGCHLD})
+    try:
+        _execute(owner, words)
+    finally:
+        _stop_children()
+        if cluster:
+            _delete(cluster)
+
+
+def _execute(owner: int, words: Sequence[str]) -> None:
+    """Execute the command, and return when the owner has ended or sent SIGTERM."""
+    command = [sys.executable, "-P", "-m", "ha.cli.main", *words]
+    pid = os.posix_spawn(sys.executable, command, os.environ, setsigmask=(), setsigdef={signal.SIGTERM})
+    while os.getppid() == owner:
+        received = signal.sigtimedwait({signal.SIGTERM, signal.SIGCHLD}, _POLL_S)
+        if received is not None and received.si_signo == signal.SIGTERM:
+            return
+        if (code := _reap().get(pid)) is not None:
+            os.write(sys.stderr.fileno(), f"\n{EXITED}{code}\n".encode())
+            pid = 0
+
+
+def _reap() -> dict[int, int]:
+    """The exit code of each child that has exited, by pid."""
+    codes = {}
+    with suppress(ChildProcessError):  # no child is left
+        while (exited := os.waitpid(-1, os.WNOHANG))[0]:
+            codes[exited[0]] = os.waitstatus_to_exitcode(exited[1])
+    return codes
+
+
+def _stop_children() -> None:
+    """Send each child one SIGTERM, and SIGKILL after the grace period. The orphans of a child become children."""
+    deadline = time.monotonic() + _GRACE_S
+    terminated: set[int] = set()
+    while children := _children():
+        is_late = time.monotonic() > deadline
+        for pid in children if is_late else children - terminated:
+            os.kill(pid, signal.SIGKILL if is_late else signal.SIGTERM)
+        terminated |= children
+        signal.sigtimedwait({signal.SIGCHLD}, _POLL_S)
+        _reap()
+
+
+def _children() -> set[int]:
+    """Not every kernel has ``/proc/PID/task/PID/children``."""
+    found = set()
+    for process in filter(lambda path: path.name.isdecimal(), Path("/proc").iterdir()):
+        with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # it has exited, or it is not ours
+            if int((process / "stat").read_bytes().rpartition(b") ")[2].split()[1]) == os.getpid():
+                found.add(int(process.name))
+    return found
+
+
+def _delete(name: str) -> None:
+    """Delete the files of a cluster, unless the name was invalid or belongs to another keeper."""
+    from ha.cli.errors import CommandError  # noqa: PLC0415  (slow to import)
+    from ha.cli.local_clusters import is_name, local_cluster  # noqa: PLC0415
+
+    with suppress(CommandError):  # there is no home directory, or another keeper has taken the name meanwhile
+        cluster = local_cluster(name)
+        if is_name(name) and cluster.lock.exists() and cluster.keeper() is None:
+            cluster.remove(with_log=True)
+
+
+if __name__ == "__main__":
+    _main(int(sys.argv[1]), sys.argv[2], sys.argv[3:])

@@ -1,0 +1,49 @@
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from tests.e2e.api.test_up import ONE_MEMBER
+
+TESTS = """\
+import pytest
+
+pytestmark = pytest.mark.ha(timings="fast")
+
+@pytest.mark.ha("one.yaml")
+def test_fails(ha_cluster):
+    ha_cluster.inject("kill", "etcd-1")
+    ha_cluster.inject("pause", "etcd-leader")
+
+def test_takes_the_option(ha_cluster):
+    pass
+
+def test_unrelated():
+    assert False
+"""
+
+
+@pytest.mark.e2e
+def test_failure_names_the_logs_and_the_commands(state: Path) -> None:
+    Path("suite").mkdir()
+    Path("suite/one.yaml").write_text(ONE_MEMBER)
+    Path("suite/test_it.py").write_text(TESTS)
+    options = ["-p", "ha.pytest_plugin", "--strict-markers", "-Werror", "--ha-topology=etcd3", "--junitxml=out.xml"]
+    environment = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    subprocess.run([sys.executable, "-m", "pytest", *options], env=environment, check=False)
+    reports = {case.get("name"): case[0].text for case in ET.parse("out.xml").iter("testcase")}
+    failure = reports["test_fails"]
+    assert "NotAttestedError: pause etcd-leader" in failure
+    assert "one.yaml --timings=fast\n" in failure
+    assert "ha chaos kill etcd-1 --detach\n" in failure
+    assert "pytest suite/test_it.py::test_fails --ha-topology=etcd3" in failure
+    assert (Path(re.findall(r"logs: +(/.*)", failure)[0]) / "etcd-1" / "etcd.log").is_file()
+    assert "did you mean 'etcd-3'" in reports["test_takes_the_option"]
+    assert "repeat" not in reports["test_unrelated"]
+    assert list(state.iterdir()) == []
