@@ -1,0 +1,78 @@
+"""Generate histories of transactions on lists, for the benchmark of the checker.
+
+The store commits transactions in order, and keeps old versions. A serializable one reads the newest. The others read a
+snapshot that is a few commits old. Snapshot isolation aborts a transaction if a key that it appends to has changed
+since. A broken store commits it anyway, so its history has lost updates and cycles throughout.
+"""
+
+from __future__ import annotations
+
+from random import Random  # noqa: TID251  (seeded)
+
+from ha.check.transactions import Isolation
+from ha.history import Operation, Outcome
+from ha.history.lists import Append, Element, ReadList, Step
+
+_CLIENTS, _KEYS, _STEPS, _ELEMENTS, _UNKNOWN = 10, 40, 4, 32, 0.02
+SHAPE = (
+    f"{_CLIENTS} clients, {_STEPS} steps in a transaction, half of them appends, {_KEYS} keys at a time with up to "
+    f"{_ELEMENTS} appends each, {_UNKNOWN:.0%} unknown outcomes"
+)
+
+
+class _List:
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.appends = 0
+        self.versions: list[tuple[int, tuple[Element, ...]]] = [(-_CLIENTS, ())]
+        """Each with the number of the transaction that committed it."""
+
+
+def generate(count: int, isolation: Isolation, seed: int, *, is_broken: bool = False) -> list[Operation]:
+    """`is_broken` applies to the two levels with snapshots: read committed allows all that the broken store does."""
+    random = Random(seed)  # noqa: S311  (test data)
+    lists = [_List(str(number)) for number in range(_KEYS)]
+    history = []
+    for number in range(count):
+        snapshot = number - (0 if isolation == "serializable" and not is_broken else random.randrange(_CLIENTS))
+        steps, written = _execute(random, lists, snapshot)
+        conflicts = any(one.versions[-1][0] >= snapshot for one in written)
+        aborts = conflicts and isolation == "snapshot-isolation" and not is_broken
+        if not aborts:
+            for one, elements in written.items():
+                one.versions.append((number, elements))
+        for one in written:
+            if one.appends >= _ELEMENTS:
+                slot = lists.index(one)
+                lists[slot] = _List(f"{number}.{slot}")
+        outcome: Outcome = "info" if random.random() < _UNKNOWN else "fail" if aborts else "ok"
+        history.append(
+            Operation(
+                workload="list-append",
+                client=number % _CLIENTS,
+                type="txn",
+                key="",
+                invoked_s=number / 1000,
+                completed_s=(number + _CLIENTS - 1) / 1000,
+                outcome=outcome,
+                transaction=steps,
+            )
+        )
+    return history
+
+
+def _execute(
+    random: Random, lists: list[_List], snapshot: int
+) -> tuple[tuple[Step, ...], dict[_List, tuple[Element, ...]]]:
+    """Return the steps of a random transaction, and the versions that it would commit."""
+    steps: list[Step] = []
+    written: dict[_List, tuple[Element, ...]] = {}
+    for one in random.choices(lists, k=_STEPS):
+        if random.random() < 0.5:
+            one.appends += 1
+            written[one] = (*written.get(one, one.versions[-1][1]), one.appends)
+            steps.append(Append(one.name, one.appends))
+        else:
+            elements = written.get(one) or next(found for at, found in reversed(one.versions) if at < snapshot)
+            steps.append(ReadList(one.name, elements))
+    return tuple(steps), written

@@ -1,0 +1,41 @@
+"""The cycles that an isolation level forbids, and their names.
+
+Each level forbids the cycles of the weaker ones. Each of these graphs is searched separately, so a short write skew
+does not hide a graver cycle.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ha.check.transactions.dependencies import with_starts_and_commits
+from ha.check.transactions.graph import KIND, RW, SOURCE, TARGET, WR, WW, Edges, shortest_cycle
+from ha.check.transactions.result import Isolation
+
+
+def forbidden_cycles(edges: Edges, isolation: Isolation) -> dict[str, Edges]:
+    """Return the shortest cycle of each kind that was found, by its name. The shortest comes first."""
+    found: dict[str, Edges] = {}
+    for cycle in sorted(filter(len, _shortest_cycles(edges, isolation)), key=len):
+        found.setdefault(_name(cycle[:, KIND].tolist()), cycle)
+    return found
+
+
+def _shortest_cycles(edges: Edges, isolation: Isolation) -> Iterator[Edges]:
+    yield shortest_cycle(edges[edges[:, KIND] == WW])
+    yield shortest_cycle(edges[edges[:, KIND] <= WR])
+    if isolation != "read-committed":
+        cycle = shortest_cycle(with_starts_and_commits(edges))
+        cycle[:, [SOURCE, TARGET]] //= 2
+        yield cycle
+    if isolation == "serializable":
+        yield shortest_cycle(edges)
+
+
+def _name(kinds: list[int]) -> str:
+    if RW not in kinds:
+        return "G1c" if WR in kinds else "G0"
+    if kinds.count(RW) == 1:
+        return "G-single"
+    has_adjacent = any(kinds[at - 1] == kind == RW for at, kind in enumerate(kinds))
+    return "G2" if has_adjacent else "G-nonadjacent"
