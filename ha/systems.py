@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from pkgutil import resolve_name
 
 from ha.spec import Topology
 from ha.system import System
+from ha.world.real.requirements import require_programs
 
 
 def system_of(topology: Topology) -> System:
@@ -13,3 +15,12 @@ def system_of(topology: Topology) -> System:
     name = "ha.cluster.system:KUBERNETES" if topology.system is None else "ha.custom.system:CUSTOM"
     system: System = resolve_name(name)
     return system
+
+
+def require_runnable(topology: Topology, path: Path | str) -> Topology:
+    """Like `require_programs`, but also check the client of a user's system. That imports the user's module."""
+    if topology.system is not None:
+        from ha.custom.clients import check_client  # noqa: PLC0415  (Kubernetes does not need it)
+
+        check_client(topology.system, path)
+    return require_programs(topology, path)

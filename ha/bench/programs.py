@@ -9,8 +9,8 @@ import msgspec
 from ha.spec import Benchmark
 from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
+from ha.systems import require_runnable
 from ha.world.real.namespaces.probe import require_namespaces
-from ha.world.real.requirements import require_programs
 
 B = TypeVar("B", bound=Benchmark)
 F = TypeVar("F", bound=Fidelity)
@@ -29,7 +29,7 @@ def with_programs(spec: B) -> B:
         if spec.world == "sim":
             return spec
         topologies = dict(zip(spec.topology_names, spec.shapes, strict=True))
-    located = {name: require_programs(topology, name) for name, topology in topologies.items()}
+    located = {name: require_runnable(topology, name) for name, topology in topologies.items()}
     return msgspec.structs.replace(spec, topologies=located)
 
 

@@ -7,6 +7,7 @@ cannot.
 Kubernetes also ends components on purpose, whatever the fault hit. Such an exit is no crash if the logs show its cause:
 
 * The kubelet restarts a component that fails its probe.
+* A user's program, such as an operator, may exit when it loses its Lease or its API server.
 * An API server exits if etcd does not serve at its start.
 * A component that leads by a Lease exits when it loses it, or if its API server does not serve at its start. The real
   programs word the latter in many ways, so for them a fatal error is enough while that API server is unready.
@@ -26,6 +27,7 @@ FAILED_PROBE = "it failed its liveness or startup probe"
 NO_ETCD = "etcd did not serve at its start"
 LOST_LEASE = "it lost its Lease"
 NO_API_SERVER = "its API server did not serve at its start"
+USER_PROGRAM = "it is the user's program, which may exit when the cluster fails"
 
 _ENDS_PROCESSES = {*OF_PROCESSES, "disk-full", "disk-error", "bit-flip", "torn-write"}
 _WAITS_FOR_API_SERVER = {"kube-scheduler", "kube-controller-manager"}
@@ -57,7 +59,7 @@ def unexplained(
 def _is_reaction(end: ComponentExit, faults: Sequence[FaultRecord]) -> bool:
     if end.process in _LEADS_BY_LEASE and end.cause in (LOST_LEASE, NO_API_SERVER, None):
         return True  # None: histories of earlier releases have no causes
-    is_documented = end.cause == FAILED_PROBE or (end.cause == NO_ETCD and end.process == "kube-apiserver")
+    is_documented = end.cause in (FAILED_PROBE, USER_PROGRAM) or (end.cause, end.process) == (NO_ETCD, "kube-apiserver")
     return is_documented and any(fault.injected_s <= end.at_s for fault in faults)  # else a bug made it hang
 
 

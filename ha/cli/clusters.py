@@ -36,8 +36,8 @@ from ha.report.text import plural
 from ha.spec import Topology
 from ha.spec.load import load_topology
 from ha.system.state import SystemState
+from ha.systems import require_runnable
 from ha.world.real import daemon
-from ha.world.real.requirements import require_programs
 
 _UP_LIMIT_S = 210.0
 """Longer than the keeper waits for any cluster."""
@@ -56,7 +56,7 @@ def up(arguments: argparse.Namespace) -> int:
     cluster = local_cluster(name)
     if cluster.keeper() is not None:
         raise CommandError(cluster.explain(), errors.BAD_INPUT)
-    topology = require_programs(topology, arguments.file)
+    topology = require_runnable(topology, arguments.file)
     begun_s = monotonic()
     state = _start(cluster, topology)
     if arguments.json:

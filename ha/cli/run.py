@@ -26,7 +26,7 @@ from ha.spec import Scenario
 from ha.spec.load import LoadedScenario, check_overridden, load_scenario
 from ha.spec.override import override
 from ha.spec.rules import advice
-from ha.world.real.requirements import require_programs
+from ha.systems import require_runnable
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -61,7 +61,7 @@ def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scen
         raise CommandError("--watch needs --world real, and a single run", errors.BAD_INPUT)
     if spec.world == "sim":
         return spec
-    return msgspec.structs.replace(spec, topology=require_programs(spec.topology, arguments.file))
+    return msgspec.structs.replace(spec, topology=require_runnable(spec.topology, arguments.file))
 
 
 def _run_repeatedly(spec: Scenario, files: Sequence[Path], seeds: range, arguments: argparse.Namespace) -> int:

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from ha.check import transactions
 from ha.check.checker import Checker, CheckResult, RecordedRun
 from ha.check.describe import show
 from ha.check.linearizability import Linearizability, counterexample, values
@@ -33,7 +34,10 @@ def linearizable(run: RecordedRun) -> Iterator[CheckResult]:
     operations = _of_workload(run.operations, "register")
     found = values.check(_calls(system, operations), initial=None)
     result = CheckResult("linearizability", "the registers are linearizable", [], method=found.method)
-    if found.verdict is False:
+    reads = [o for o in operations if o.type == "read" and o.outcome == "ok"]
+    if len(reads) >= _SUCCESSES_MIN and all(read.value is None for read in reads):
+        yield result._replace(inconclusive_reason="no read found any value, so the client may read the wrong place")
+    elif found.verdict is False:
         yield _with_counterexample(result, found)
     elif found.verdict is None:
         yield result._replace(inconclusive_reason=found.explanation[0])
@@ -119,8 +123,6 @@ def isolated(run: RecordedRun) -> Iterator[CheckResult]:
     isolation = isolation_of(_system(run))
     if isolation is None:
         return
-    from ha.check import transactions  # noqa: PLC0415  (most systems do not need it)
-
     operations = _of_workload(run.operations, "list-append")
     result = transactions.as_check_result(transactions.check(operations, isolation))
     reason = _too_few(operations, "transactions", "list-append")
