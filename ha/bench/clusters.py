@@ -12,6 +12,7 @@ import trio
 from ha.bench.measure import CannotMeasureError
 from ha.cluster.cluster import Cluster
 from ha.cluster.plan import PROGRAMS, Plan
+from ha.cluster.system import deploy
 from ha.cluster.view import View
 from ha.etcd.errors import EtcdError
 from ha.experiment import worlds
@@ -95,7 +96,7 @@ async def running_cluster(
     log = None if emit is None else EventLog(emit, lambda: trio.current_time() - begun_s)
     nodes = [*topology.node_roles, *spare_nodes]
     async with worlds.real(PROGRAMS, nodes=nodes, directory=directory, seed=_SEED, network=topology.network) as world:
-        cluster = Cluster.deploy(world, topology, directory.name, [])
+        cluster = deploy(world, topology, directory.name, [])
         cluster.ready_limit_s *= 2  # a slow start is a measurement
         async with bring_up(cluster, "bench", log) as host:
             yield RunningCluster(world, cluster.plan, cluster, host, cluster.view(host), trio.current_time() - begun_s)

@@ -24,6 +24,7 @@ from ha.chaos import Injector
 from ha.check.summary import group_of
 from ha.cluster.cluster import Cluster
 from ha.cluster.plan import PROGRAMS
+from ha.cluster.system import deploy
 from ha.cluster.view import View
 from ha.experiment import worlds
 from ha.experiment.judge import fault_records
@@ -80,7 +81,7 @@ def simulate(scenarios: Sequence[Scenario], rounds: range) -> list[FailureRun]:
 async def _loaded_cluster(world: World, scenarios: Sequence[Scenario]) -> AsyncIterator[_LoadedCluster]:
     """Boot a cluster that supports the faults of all scenarios, and run the clients that write."""
     topology, experiments = scenarios[0].topology, [one.experiment for one in scenarios]
-    cluster = Cluster.deploy(world, topology, "short-round", experiments)
+    cluster = deploy(world, topology, "short-round", experiments)
     async with (
         bring_up(cluster, "round") as host,
         world.client("load", cluster.credentials, is_load=True) as load_host,

@@ -35,6 +35,7 @@ from ha.spec.manifests import read_manifests
 from ha.spec.rules import hits_member_links
 from ha.spec.timings import grace_period_s
 from ha.system import EventLog, Supervisor, poll_ready
+from ha.system.engine import Engine
 from ha.workload import Context, Driver
 from ha.world import Credentials, Host, ProcessExit, World
 
@@ -83,10 +84,30 @@ class _Clients:
             await self.endpoint.aclose()
 
 
-class Cluster(Supervisor):
-    """The nodes of a plan. See `ha.system.Running` for the methods. `manifests`: the paths that experiments apply."""
+def plan_cluster(
+    world: World,
+    topology: Topology,
+    name: str,
+    experiments: Sequence[Experiment] | None,
+    programs: Engine[Plan] | None = None,
+) -> Plan:
+    """Issue the certificates and plan the nodes. See `ha.system.System.deploy` and `plan`."""
+    return plan(
+        topology,
+        {node: world.address(node) for node in topology.node_roles},
+        cluster_token=f"ha-{name}",
+        certificates=issue_certificates(world, topology),
+        service_subnet=world.shared_subnet,
+        member_link_faults=experiments is None or any(hits_member_links(topology, one) for one in experiments),
+        disk_faults=experiments is None or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults),
+        programs=programs,
+    )
 
-    def __init__(self, world: World, plan: Plan, manifests: Sequence[str] = ()) -> None:
+
+class Cluster(Supervisor):
+    """The nodes of a plan. See `ha.system.Running` for the methods. It applies the manifests of `experiments`."""
+
+    def __init__(self, world: World, plan: Plan, experiments: Sequence[Experiment] | None = None) -> None:
         timings = plan.topology.timings
         restart_s = timings.container_backoff_max
         if not plan.topology.is_hardened:  # an API server backs off as well, while its etcd does
@@ -100,24 +121,14 @@ class Cluster(Supervisor):
         self.ready_limit_s = plan.control_plane.ready_limit_s
         self._is_set_up = False
         self._is_new = True
-        self._manifests = manifests
+        self._manifests = [path for one in experiments or () for path in one.manifests]
         self._without_proxy = plan.kubernetes_nodes
         """The nodes on which kube-proxy has not been seen yet."""
 
     @classmethod
     def deploy(cls, world: World, topology: Topology, name: str, experiments: Sequence[Experiment] | None) -> Cluster:
         """See `ha.system.System`."""
-        planned = plan(
-            topology,
-            {node: world.address(node) for node in topology.node_roles},
-            cluster_token=f"ha-{name}",
-            certificates=issue_certificates(world, topology),
-            service_subnet=world.shared_subnet,
-            member_link_faults=experiments is None or any(hits_member_links(topology, one) for one in experiments),
-            disk_faults=experiments is None
-            or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults),
-        )
-        return cls(world, planned, [path for one in experiments or () for path in one.manifests])
+        return cls(world, plan_cluster(world, topology, name, experiments), experiments)
 
     def exit_cause(self, node: str, end: ProcessExit) -> str | None:
         is_component = node in self.nodes and end.name in self.nodes[node].components
@@ -179,10 +190,13 @@ class Cluster(Supervisor):
         """
         async with aclosing(_Clients(host, self.plan)) as clients:
             await poll_ready(lambda: self._problems(host, clients), timeout_s, on_wait)
-        if self._is_new:
-            self._is_new = False
-            await self._apply(host, self.plan.topology.manifests, on_wait)
-            await self._apply(host, self._manifests, on_wait)
+        is_new, self._is_new = self._is_new, False
+        await self._apply(host, self.plan.topology.manifests if is_new else (), on_wait)
+        await self.wait_programs(host, timeout_s, on_wait)
+        await self._apply(host, self._manifests if is_new else (), on_wait)
+
+    async def wait_programs(self, host: Host, timeout_s: float, on_wait: Callable[[str], None]) -> None:
+        """Wait for the programs of the topology. Only `ha.cluster.programs` runs any."""
 
     async def _apply(self, host: Host, paths: Sequence[str], on_wait: Callable[[str], None]) -> None:
         if paths:

@@ -125,12 +125,15 @@ def plan(
     member_link_faults: bool = False,
     disk_faults: bool = False,
     service_subnet: str = "",
+    programs: Engine[Plan] | None = None,
 ) -> Plan:
     """Plan a cluster. `addresses` are by node name. Without `certificates` the cluster is insecure.
 
     `member_link_faults`: faults may hit links between etcd members. On loopback, real members get relays.
     `disk_faults`: faults may hit the disks of etcd members. Then the syncs of real members are intercepted.
+    `programs`: launches the programs of the topology, if it has any.
     """
+    assert programs is not None or not topology.programs, "`ha.cluster.system.deploy` supplies it"
     roles = topology.kubernetes_roles
     control_planes = topology.names("control-plane")
     etcd_hosts = topology.names(topology.etcd_role)
@@ -153,7 +156,7 @@ def plan(
         balancer_stats=Address(addresses["load-balancer"], LOAD_BALANCER_STATS) if balanced else None,
     )
     nodes = {
-        name: _balancer_node(draft, name) if role == "load-balancer" else _kubelet_node(draft, name, role)
+        name: _balancer_node(draft, name) if role == "load-balancer" else _kubelet_node(draft, name, role, programs)
         for name, role in roles.items()
     }
     return msgspec.structs.replace(draft, nodes=nodes)
@@ -172,11 +175,15 @@ def _balancer_node(draft: Plan, name: str) -> NodePlan:
     )
 
 
-def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
+def _kubelet_node(draft: Plan, name: str, role: Role, programs: Engine[Plan] | None) -> NodePlan:
     timings = draft.topology.timings
     launches = draft.store.launch(draft, name) if name in draft.members else []
     if name in draft.api_servers:
         launches += draft.control_plane.launch(draft, name)
+    static_pod_images = STATIC_POD_IMAGES | manifests.images(draft.control_plane.programs)
+    if programs is not None:
+        launches += programs.launch(draft, name)
+        static_pod_images |= manifests.images(programs.programs)
     read_idle_s = None if draft.topology.is_hardened else _READ_IDLE_S * time_scale(timings)
     daemons = {} if role == "etcd" else manifests.daemons(draft, name, read_idle_s)
     labels, taints = {}, []
@@ -195,7 +202,7 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
         static_pods=[manifests.static_pod(draft, name, launch) for launch in launches],
         probe_tls=probe_credentials(draft, name),
         images=manifests.POD_IMAGES,
-        static_pod_images=STATIC_POD_IMAGES | manifests.images(draft.control_plane.programs),
+        static_pod_images=static_pod_images,
         daemons=daemons,
         stand_ins=draft.topology.images == "stand-in",
         run_commands=tls is not None or checks_owners,

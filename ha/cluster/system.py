@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 
 from ha.cluster.cluster import Cluster
@@ -12,15 +12,24 @@ from ha.cluster.monitors import monitored
 from ha.cluster.plan import PROGRAMS
 from ha.cluster.small_buffers import small_buffers
 from ha.mutants import planted
-from ha.spec import Scenario
+from ha.spec import Experiment, Scenario, Topology
 from ha.system import Findings, System
-from ha.world import Random
+from ha.world import Random, World
+
+
+def deploy(world: World, topology: Topology, name: str, experiments: Sequence[Experiment] | None) -> Cluster:
+    """See `ha.system.System`."""
+    if not topology.programs:
+        return Cluster.deploy(world, topology, name, experiments)
+    from ha.cluster.programs import ClusterWithPrograms  # noqa: PLC0415  (it imports the real world)
+
+    return ClusterWithPrograms(world, topology, name, experiments)
 
 
 class _Kubernetes:
     programs: Collection[str] = PROGRAMS
     checkers = CHECKERS
-    deploy = Cluster.deploy
+    deploy = staticmethod(deploy)
 
     @contextmanager
     def instrument(self, scenario: Scenario, findings: Findings, random: Callable[[], Random]) -> Iterator[None]:

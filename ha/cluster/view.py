@@ -17,7 +17,7 @@ from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import LEASE
-from ha.spec.targets import Targets
+from ha.spec.targets import Targets, cluster_selectors
 from ha.system import NoLeaderSeenError
 from ha.world import Address, Host
 
@@ -143,7 +143,7 @@ class View:
 
     async def select(self, select: str) -> list[str]:
         """See `ha.system.Selection`."""
-        return await Targets(self._plan.nodes).select(
+        return await Targets(self._plan.nodes, cluster_selectors(self._plan.topology)).select(
             select, lambda component: self.etcd_leader() if component == "etcd" else self.lease_leader(component)
         )
 

@@ -58,7 +58,8 @@ class _Converter:
             system = self.struct(node, inspect.type_info(SystemSpec), path)
             return Topology.of_system(system) if isinstance(system, SystemSpec) else _INVALID
         values = self._fields(node, type_, path, header)
-        if values is not None and getattr(values.get("control_plane"), "engine", None) == "kubernetes":
+        is_real = values is not None and getattr(values.get("control_plane"), "engine", None) == "kubernetes"
+        if values is not None and (is_real or (type_.cls is Topology and values.get("programs"))):
             values.setdefault("network", "namespaces")
         return _INVALID if values is None else type_.cls(**values)
 

@@ -28,6 +28,7 @@ def complete_topology(topology: Topology, node: parse.Node, file: Path) -> Topol
         etcd=replace(topology.etcd, binary=absolute(topology.etcd.binary)),
         load_balancer=replace(topology.load_balancer, binary=absolute(topology.load_balancer.binary)),
         control_plane=replace(topology.control_plane, directory=absolute(topology.control_plane.directory)),
+        programs=[replace(one, here=str(file.parent.absolute() / one.here)) for one in topology.programs],
         timings_name=_timings_name(node),
     )
 

@@ -17,7 +17,7 @@ from msgspec import Meta, field
 from ha.spec.control_plane import ControlPlane
 from ha.spec.engine_fields import Etcd, LoadBalancer
 from ha.spec.expect import Expect
-from ha.spec.operators import ExperimentManifests, Images, TopologyManifests
+from ha.spec.operators import ExperimentManifests, Images, Program, Programs, TopologyManifests
 from ha.spec.system import SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
@@ -43,7 +43,7 @@ from ha.spec.vocabulary import (
     WorldName,
 )
 
-_PROCESSES = f"{', '.join(COMPONENTS)}, or in a System the name of a role"
+_PROCESSES = f"{', '.join(COMPONENTS)}, the name of a program, or in a System the name of a role"
 
 
 class NodeGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -91,11 +91,12 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         Meta(
             description="The network of the real world. loopback: nodes share the machine's. namespaces: each node has "
             "its own network stack and host name, and faults act on the packets of any program. A simulation ignores "
-            "this. With a real control plane the default is namespaces."
+            "this. With a real control plane or with programs, the default is namespaces."
         ),
     ] = "loopback"
     images: Images = "known"
     manifests: TopologyManifests = []
+    programs: Programs = []
     timings_name: Annotated[TimingsName, Meta(extra={"derived": True})] = "upstream"
     description: Annotated[str, Meta(description="A text for readers.")] = ""
     system_or_unset: Annotated[SystemSpec | msgspec.UnsetType, Meta(extra={"derived": True})] = field(
@@ -140,6 +141,12 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     def kubernetes_roles(self) -> dict[str, Role]:
         """`node_roles` of a topology that is no System."""
         return {name: role for role in ROLES for name in self.names(role)}
+
+    def role_of(self, program: Program) -> Role:
+        return program.role or ("worker" if self.count("worker") else "control-plane")
+
+    def programs_on(self, node: str) -> list[Program]:
+        return [one for one in self.programs if node in self.names(self.role_of(one))[: one.count]]
 
     @property
     def insecure(self) -> bool:

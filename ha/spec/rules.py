@@ -55,7 +55,7 @@ def topology(spec: Topology, report: Report) -> None:
         report(where, f"found {spec.count('load-balancer')} load balancers", allowed="at most one")
     _check_timings(spec.timings, report)
     _check_engines(spec, report)
-    operator_rules.check_has_api(spec, spec, report)
+    operator_rules.topology(spec, report)
 
 
 def _check_engines(spec: Topology, report: Report) -> None:
@@ -268,6 +268,7 @@ def _check_fault(topology: Topology, fault: Fault, path: str, report: Report) ->
     if targets.count(fault.target.select):
         faults.check_disks(fault, [targets.nodes[name].role for name in hit], topology, path, report)
     faults.check_real_engines(fault, targets, topology, path, report)
+    operator_rules.check_fault(topology, fault, hit, path, report)
     hits_all = hit and (len(hit) == 1 or is_fixed(fault.target))
     if hits_all and others:
         faults.check_other_end(fault, hit, others, path, report)
@@ -417,6 +418,9 @@ def simulated(topology: Topology, report: Report, path: str | None = None) -> No
     if topology.system is not None:
         message = f"the programs of the System {topology.name!r} cannot run in the simulated world"
         report(path or "world", message, allowed="world: real")
+    if topology.programs:
+        message = f"the programs of {topology.name!r} cannot run in the simulated world"
+        report(path or "programs", message, allowed="world: real, or no programs")
     for engine in real_engines(topology):
         message = f"the real {engine.title} of {topology.name!r} cannot run in the simulated world"
         allowed = f"world: real, or engine: {default_engine(engine.field)}"

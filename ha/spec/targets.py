@@ -55,6 +55,12 @@ def components(topology: Topology, role: Role) -> list[str]:
     return [*(["etcd"] if role == topology.etcd_role else []), *_COMPONENTS[role]]
 
 
+def cluster_selectors(topology: Topology) -> dict[str, Selector]:
+    """Return the targets of a Kubernetes cluster, apart from its nodes. The name of a program selects its nodes."""
+    names = [program.name for program in topology.programs if program.name not in SELECTORS]
+    return {**SELECTORS, **{name: Selector(component=name) for name in names}}
+
+
 def system_selectors(system: SystemSpec) -> dict[str, Selector]:
     """Return the targets of a System, apart from its nodes. The component of a node is its role."""
     selectors = {"all": Selector(), **{role: Selector(role=role) for role in system.roles}}
@@ -109,8 +115,11 @@ class Targets:
         if (system := topology.system) is not None:
             nodes = {name: _PlannedNode(role, [role]) for name, role in system.node_roles.items()}
             return cls(nodes, system_selectors(system))
-        roles = topology.kubernetes_roles
-        return cls({name: _PlannedNode(role, components(topology, role)) for name, role in roles.items()})
+        nodes = {
+            name: _PlannedNode(role, [*components(topology, role), *(one.name for one in topology.programs_on(name))])
+            for name, role in topology.kubernetes_roles.items()
+        }
+        return cls(nodes, cluster_selectors(topology))
 
     def candidates(self, select: str) -> list[str]:
         """Return all nodes that may be selected at some time, in order."""

@@ -5,7 +5,11 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from ha.spec import Topology
+from ha.spec.operator_rules import as_system, field_in_program
+from ha.spec.problems import SpecError
 from ha.world.real.external_programs import locate_programs
 from ha.world.real.namespaces.probe import require_namespaces
 from ha.world.real.system_programs import check_executables
@@ -20,7 +24,16 @@ def require_programs(topology: Topology, path: Path | str) -> Topology:
     """
     if topology.system is not None:
         check_executables(topology.system, path)
+    _check_user_programs(topology, path)
     located = locate_programs(topology, path)
     if topology.network == "namespaces":
         _require_namespaces_once()
     return located
+
+
+def _check_user_programs(topology: Topology, path: Path | str) -> None:
+    for i, program in enumerate(topology.programs):
+        try:
+            check_executables(as_system(topology, program), path)
+        except SpecError as error:
+            raise SpecError(replace(one, field=field_in_program(i, one.field)) for one in error.problems) from None

@@ -1,0 +1,18 @@
+# The replicas of a kopf operator announce themselves in the status of a peering object.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: clusterkopfpeerings.kopf.dev}
+spec:
+  group: kopf.dev
+  scope: Cluster
+  names: {kind: ClusterKopfPeering, plural: clusterkopfpeerings}
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      schema:
+        openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}
+---
+apiVersion: kopf.dev/v1
+kind: ClusterKopfPeering
+metadata: {name: greeter}
