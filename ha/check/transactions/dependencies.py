@@ -82,7 +82,7 @@ def _to_unseen(index: int, seen: list[int], readers: list[int], writers: list[in
 
 
 def with_starts_and_commits(edges: Edges) -> Edges:
-    """Split transaction T into its start, node 2T, and its commit, node 2T + 1.
+    """Split transaction T into its start, node 2T, and its commit, node 2T + 1. Every edge must lie on a cycle.
 
     Under snapshot isolation, ww and wr mean that the source committed before the target started. rw means only that the
     source started before the target committed. So a cycle remains unless it has two rw edges in a row (Cerone and
@@ -90,8 +90,8 @@ def with_starts_and_commits(edges: Edges) -> Edges:
     """
     split = edges.copy()
     split[:, SOURCE] = 2 * edges[:, SOURCE] + (edges[:, KIND] != RW)
-    split[:, TARGET] = 2 * edges[:, TARGET] + np.isin(edges[:, KIND], (RW, FREE))
-    nodes = np.unique(edges[:, [SOURCE, TARGET]])
+    split[:, TARGET] = 2 * edges[:, TARGET] + (edges[:, KIND] > WR)
+    nodes = np.bincount(edges[:, SOURCE]).nonzero()[0]
     durations = np.zeros((len(nodes), COLUMNS), edges.dtype)
     durations[:, SOURCE], durations[:, TARGET], durations[:, KIND] = 2 * nodes, 2 * nodes + 1, FREE
     return np.concatenate([split, durations])

@@ -26,8 +26,6 @@ _BUDGET_PER_EDGE = 4
 
 def components(edges: Edges) -> NDArray[np.int64]:
     """Return a number for each node, equal for nodes that reach each other. Tarjan's algorithm, without recursion."""
-    if not len(edges):
-        return np.zeros(0, np.int64)
     order, first = _by_source(edges)
     targets: list[int] = edges[order, TARGET].tolist()
     size = len(first) - 1
@@ -62,6 +60,8 @@ def components(edges: Edges) -> NDArray[np.int64]:
 
 def on_cycles(edges: Edges) -> Edges:
     """Return the edges that lie on a cycle."""
+    if len(edges) < 2:  # no node has an edge to itself
+        return edges[:0]
     component = components(edges)
     found: Edges = edges[component[edges[:, SOURCE]] == component[edges[:, TARGET]]]
     return found
@@ -75,16 +75,16 @@ def shortest_cycle(edges: Edges) -> Edges:
     order, first = _by_source(edges)
     edges = edges[order]
     # Each cycle is searched from its smallest node, which an edge from a larger one enters.
-    starts = np.unique(edges[edges[:, SOURCE] > edges[:, TARGET], TARGET]).tolist()
+    starts = sorted(set(edges[edges[:, SOURCE] > edges[:, TARGET], TARGET].tolist()))
     cycle: Edges = edges[_Search(edges, first).shortest(starts)]
     return cycle
 
 
 def _by_source(edges: Edges) -> tuple[NDArray[np.intp], list[int]]:
     """Return the order that sorts edges by source, and where the edges of each node begin in it."""
-    size = int(edges[:, [SOURCE, TARGET]].max()) + 1
-    ends = np.cumsum(np.bincount(edges[:, SOURCE], minlength=size))
-    return np.argsort(edges[:, SOURCE], kind="stable"), [0, *ends.tolist()]
+    sources = edges[:, SOURCE]
+    counts = np.bincount(sources, minlength=edges[:, TARGET].max() + 1)
+    return sources.argsort(kind="stable"), [0, *counts.cumsum().tolist()]
 
 
 class _Search:

@@ -38,8 +38,8 @@ class Conflict(NamedTuple):
 
 
 def find_conflict(edges: Edges, unordered: Mapping[int, Sequence[int]]) -> Conflict | None:
-    """Raises GaveUpError. `edges` have no cycle that snapshot isolation forbids. `unordered`: writers by key."""
-    nodes = set(np.unique(edges[:, [SOURCE, TARGET]]).tolist())
+    """Raises GaveUpError. `edges` lie on cycles that snapshot isolation allows. `unordered`: writers by key."""
+    nodes = set(edges[:, SOURCE].tolist())
     writers = sorted(nodes.intersection(writer for group in unordered.values() for writer in group))
     if len(writers) < 2:
         return None
