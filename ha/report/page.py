@@ -18,7 +18,7 @@ from ha.check.causes import is_crash
 from ha.check.series import is_refused
 from ha.check.summary import split_by_group
 from ha.history.result import Checks, Degradation, FaultRecord, Result, Run, Unavailability
-from ha.report import text
+from ha.report import anomalies, text
 from ha.report.charts import Chart, charts, table
 from ha.report.counterexample import picture
 from ha.report.finding import finding, partial_outage, reactions
@@ -199,10 +199,12 @@ def _checks(result: Result) -> Markup:
     every = text.checks(result)
     passed = [check for check in every if check.held]
     others = [check for check in every if not check.held]
+    drawn = anomalies.figures(anomalies.of_run(result))
     return fragment(
         _check_table(others) if others else None,
         _counterexample(result) if result.checks.counterexample else None,
-        _violations(result.checks),
+        drawn,
+        _violations(result.checks, is_drawn=bool(drawn or result.checks.counterexample)),
         folded(f"{text.plural(len(passed), 'check')} passed", _check_table(passed)) if passed else None,
     )
 
@@ -215,11 +217,11 @@ def _check_table(checks: Sequence[text.Check]) -> Markup:
     return grid(["", "Check", "Measured"], rows, signs=True)
 
 
-def _violations(checks: Checks) -> Markup | None:
+def _violations(checks: Checks, *, is_drawn: bool) -> Markup | None:
     """Every violation in words, on request. Without a drawing the first one is always visible."""
     if not checks.explanation:
         return None
-    shown = [] if checks.counterexample else checks.explanation[:1]
+    shown = [] if is_drawn else checks.explanation[:1]
     more = checks.explanation[len(shown) :]
     listed = [el("li", line) for line in more[:_VIOLATIONS_LISTED]]
     if len(more) > len(listed):

@@ -18,7 +18,7 @@ from rich.text import Text
 
 from ha.check.causes import in_force, is_crash
 from ha.history.result import Recovery, Result, Run, Unavailability
-from ha.report import text
+from ha.report import anomalies, text
 from ha.report.finding import finding, findings, lost_nodes, partial_outage, reactions
 from ha.spec import PHASES
 
@@ -178,10 +178,13 @@ def _checks(result: Result) -> Table:
 
 def violations(result: Result) -> Text | None:
     """The first violations, one paragraph each: they are too long for a table."""
-    lines = [f"✗ {line}" for line in result.checks.explanation[:_VIOLATIONS_SHOWN]]
-    more = len(result.checks.explanation) - len(lines)
+    cycles = [anomalies.as_text(anomaly, "s") for anomaly in anomalies.of_run(result)]
+    others = [line for line in result.checks.explanation if not (cycles and line.startswith("transactions: "))]
+    lines = [f"✗ {line}" for line in others[:_VIOLATIONS_SHOWN]]
+    more = len(others) - len(lines)
     lines += [f"  and {text.count(more)} more{', in the report' if result.run_dir else ''}"] if more else []
-    return Text("\n".join(lines), style="red") if lines else None
+    parts = [*([Text("\n".join(lines), style="red")] if lines else []), *cycles]
+    return Text("\n\n").join(parts) if parts else None
 
 
 def _operations(result: Result) -> Table:
