@@ -1,8 +1,8 @@
 """How fast a history is checked, how much memory that takes, and how both grow with the history.
 
 Histories are generated in memory (`ha.bench.histories`), so that the figures are those of the check alone. Histories
-with revisions are checked on columns, others on calls. A round measures all sizes one after the other, so that its
-growth is not distorted by other load.
+with revisions are checked on columns, others on calls. Transactions come from `ha.bench.list_histories`.
+A round measures all sizes one after the other, so that its growth is not distorted by other load.
 
 The time is processor time: a check never waits. Memory is the peak of allocated memory, from a separate check, since
 tracing allocations takes time.
@@ -15,17 +15,21 @@ import tracemalloc
 from collections.abc import Callable
 from statistics import median
 from time import process_time  # noqa: TID251  (real time is what is measured)
+from typing import TypeAlias
 
 import msgspec
 
+from ha.bench import list_histories
 from ha.bench.histories import SHAPE, as_calls, as_columns
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
-from ha.check import linearizability
-from ha.check.linearizability import Linearizability, values
+from ha.check import linearizability, transactions
+from ha.check.linearizability import values
 from ha.history.benchmark import FigureTable, Row
 from ha.spec import CheckerCase, CheckerSpeed
 
 _MIB = 1 << 20
+_Check: TypeAlias = Callable[[], tuple[bool | None, str]]
+"""Returns the verdict and the method."""
 
 
 class _Figures(msgspec.Struct, frozen=True):
@@ -36,48 +40,58 @@ class _Figures(msgspec.Struct, frozen=True):
 
 def _run(spec: CheckerSpeed, session: Session[_Figures]) -> None:
     cases = {case.title: case for case in spec.cases}
-    checks: dict[str, Callable[[], Linearizability]] = {}
+    checks: dict[str, _Check] = {}
     memory_mib: dict[str, float] = {title: found[0].memory_mib for title in cases if (found := session.figures(title))}
     for i, title in session.pending():
-        check = checks.setdefault(title, _checker(cases[title], spec.seed))
+        if title not in checks:
+            checks[title] = _checker(cases[title], spec.seed)
+        case, check = cases[title], checks[title]
         if title not in memory_mib:
-            memory_mib[title] = _peak_mib(title, check)
-        taken_s, method = _timed(title, check)
+            memory_mib[title] = _peak_mib(case, check)
+        taken_s, method = _timed(case, check)
         session.record(i, title, _Figures(taken_s, memory_mib[title], method))
         session.listener.note(f"{taken_s * 1000:,.1f} ms of a core")
 
 
-def _checker(case: CheckerCase, seed: int) -> Callable[[], Linearizability]:
+def _checker(case: CheckerCase, seed: int) -> _Check:
+    if case.tells == "lists":
+        history = list_histories.generate(case.operations, case.isolation, seed, is_broken=case.broken)
+        return lambda: (transactions.check(history, case.isolation).verdict, "by dependencies")
     if case.tells == "revisions":
         columns = as_columns(case.operations, seed)
-        return lambda: linearizability.check_columns(columns)
+        return lambda: _outcome(linearizability.check_columns(columns))
     calls = as_calls(case.operations, seed)
-    return lambda: values.check(calls, initial=None)
+    return lambda: _outcome(values.check(calls, initial=None))
 
 
-def _peak_mib(title: str, check: Callable[[], Linearizability]) -> float:
-    _timed(title, check)  # allocates what stays allocated
+def _outcome(found: linearizability.Linearizability) -> tuple[bool | None, str]:
+    return found.verdict, found.method
+
+
+def _peak_mib(case: CheckerCase, check: _Check) -> float:
+    _timed(case, check)  # allocates what stays allocated
     tracemalloc.start()
     try:
-        _timed(title, check)
+        _timed(case, check)
         return tracemalloc.get_traced_memory()[1] / _MIB
     finally:
         tracemalloc.stop()
 
 
-def _timed(title: str, check: Callable[[], Linearizability]) -> tuple[float, str]:
+def _timed(case: CheckerCase, check: _Check) -> tuple[float, str]:
     """Processor time in seconds, and the method. As in ``ha check``, garbage collection pauses during the check."""
     gc.collect()
     gc.disable()
     try:
         begun_s = process_time()
-        found = check()
+        verdict, method = check()
         taken_s = process_time() - begun_s
     finally:
         gc.enable()
-    if found.verdict is not True:
-        raise CannotMeasureError(f"{title}: the verdict on a linearizable history is {found.verdict}")
-    return taken_s, found.method
+    if verdict is not (not case.broken):
+        kind = "broken" if case.broken else "valid"
+        raise CannotMeasureError(f"{case.title}: the verdict on a {kind} history is {verdict}")
+    return taken_s, method
 
 
 def _summarize(spec: CheckerSpeed, session: Session[_Figures]) -> Measured:
@@ -104,7 +118,7 @@ def _rows(case: CheckerCase, cases: list[CheckerCase], session: Session[_Figures
 
 
 def _is_tenth(one: CheckerCase, other: CheckerCase) -> bool:
-    return one.tells == other.tells and one.operations == other.operations // 10
+    return one.series == other.series and one.operations == other.operations // 10
 
 
 def _taken_s(case: CheckerCase, session: Session[_Figures]) -> float:
@@ -112,9 +126,10 @@ def _taken_s(case: CheckerCase, session: Session[_Figures]) -> float:
 
 
 def _methods(cases: list[CheckerCase], session: Session[_Figures]) -> FigureTable:
+    lists = f" With lists: {list_histories.SHAPE}." if any(case.tells == "lists" for case in cases) else ""
     return FigureTable(
         title="Methods",
-        note=f"Generated histories: {SHAPE}.",
+        note=f"Generated histories: {SHAPE}.{lists}",
         columns=["operations", "method", "operations per second of a core"],
         figures_from=2,
         rows=[

@@ -179,13 +179,17 @@ class BringUp(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
 
 class CheckerCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """A generated history of a linearizable store."""
+    """A generated history of a linearizable store, or of transactions on lists."""
 
     operations: Annotated[int, Meta(ge=100, le=10_000_000, description="The number of operations.")]
     tells: Annotated[
-        Literal["revisions", "values"],
-        Meta(description="What the responses contain. With values alone, the checker must search."),
+        Literal["revisions", "values", "lists"],
+        Meta(description="What the responses contain. Values alone need a search. Lists are read by transactions."),
     ] = "revisions"
+    isolation: Annotated[
+        Literal["serializable", "snapshot-isolation", "read-committed"], Meta(description="For lists: the level.")
+    ] = "serializable"
+    broken: Annotated[bool, Meta(description="For lists: the store loses updates, so there are cycles.")] = False
     at_most_s: Annotated[Period | None, Meta(description="Target: the time of one check.")] = field(
         name="at_most", default=None
     )
@@ -201,8 +205,13 @@ class CheckerCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     ] = ""
 
     @property
+    def series(self) -> str:
+        """What cases share that differ only in size."""
+        return f"lists, {'not ' if self.broken else ''}{self.isolation}" if self.tells == "lists" else self.tells
+
+    @property
     def title(self) -> str:
-        return f"{self.operations:,}, {self.tells}"
+        return f"{self.operations:,}, {self.series}"
 
 
 class CheckerSpeed(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -216,10 +225,15 @@ class CheckerSpeed(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=T
 
     def check(self, _present: Mapping[str, int], report: Report, /) -> None:
         report_duplicates([case.title for case in self.cases], "cases", "history", report)
-        known = [(case.operations, case.tells) for case in self.cases]
+        known = [(case.operations, case.series) for case in self.cases]
         for i, case in enumerate(self.cases):
+            if case.tells != "lists" and (case.broken or case.isolation != "serializable"):
+                report(f"cases[{i}].tells", "only lists can have isolation or be broken", allowed="lists")
+            elif case.broken and case.isolation == "read-committed":
+                message = "read-committed allows what the broken store does"
+                report(f"cases[{i}].isolation", message, allowed="serializable, snapshot-isolation")
             tenth = case.operations // 10
-            if case.growth_at_most is not None and (tenth, case.tells) not in known:
+            if case.growth_at_most is not None and (tenth, case.series) not in known:
                 message = f"there is no case with {tenth:,} operations to compare with"
                 report(f"cases[{i}].growth_at_most", message, allowed="a case with a tenth of the operations")
 
