@@ -1,4 +1,4 @@
-"""``ha check``: check recorded histories for linearizability."""
+"""``ha check``: check recorded histories for linearizability, or for the isolation of transactions."""
 
 from __future__ import annotations
 
@@ -21,16 +21,17 @@ from ha.cli.json_output import show_json
 from ha.history.columns import OUTCOMES
 from ha.history.formats import FORMATS, History, detect
 from ha.history.jsonl import HistoryFormatError
-from ha.history.result import ShownOperation
-from ha.report.check import Checked, CheckedHistory, CheckProgress, HistoryVerdict, render
+from ha.report import anomalies
+from ha.report.check import Checked, CheckedHistory, CheckProgress, render, verdict_text
 from ha.report.counterexample import picture
 
-_VERDICTS: dict[bool | None, HistoryVerdict] = {True: "linearizable", False: "not linearizable", None: "undecided"}
 _ETCD_CLIENTS = "client-*/operations.json"
 
 
 def check(arguments: argparse.Namespace) -> int:
     atexit.register(gc.freeze)  # the collections at exit take longer than checking a small history
+    if arguments.model == "register" and arguments.isolation:
+        raise CommandError("--isolation applies only to --model list-append", errors.BAD_INPUT)
     files = _with_whole_reports(arguments.files)
     pictures = _pictures(files, arguments.svg)
     found: list[CheckedHistory] = []
@@ -68,10 +69,10 @@ def _with_whole_reports(files: Sequence[Path]) -> list[Path]:
 
 
 def _exit_code(found: Sequence[CheckedHistory]) -> int:
-    verdicts = {one.verdict for one in found}
-    if "not linearizable" in verdicts:
+    verdicts = {one.is_valid for one in found}
+    if False in verdicts:
         return errors.FAILED
-    return errors.INCONCLUSIVE if "undecided" in verdicts else errors.OK
+    return errors.INCONCLUSIVE if None in verdicts else errors.OK
 
 
 def _check(file: Path, target: Path | None, arguments: argparse.Namespace, progress: CheckProgress) -> CheckedHistory:
@@ -85,6 +86,12 @@ def _check(file: Path, target: Path | None, arguments: argparse.Namespace, progr
         torn = " (its only line is incomplete)" if history.torn else ""
         raise HistoryFormatError(f"{file}: contains no operation{torn}")
     read_s = perf_counter()
+    if _is_list_append(file, history, arguments):
+        step("searching for cycles")
+        return _check_transactions(file, name, history, arguments, target, read_s=read_s - begun_s)
+    if history.transactions:
+        note = "Transactions on lists were ignored. --model list-append checks them."
+        history = replace(history, transactions=(), notes=[*history.notes, note])
     initial = None if arguments.initial in ("nil", "null") else arguments.initial
     model = Model(initial=initial, revisions=arguments.revisions, deletes=arguments.deletes)
     try:
@@ -104,7 +111,7 @@ def _check(file: Path, target: Path | None, arguments: argparse.Namespace, progr
     return CheckedHistory(
         file=str(file),
         format=name,
-        verdict=_VERDICTS[result.verdict],
+        verdict=verdict_text("linearizable", is_valid=result.verdict),
         operations=len(history),
         read_s=round(read_s - begun_s, 6),
         checked_s=round(checked_s - read_s, 6),
@@ -114,7 +121,59 @@ def _check(file: Path, target: Path | None, arguments: argparse.Namespace, progr
         gave_up=None if result.objects is None else result.objects.limit,
         counterexample=shown,
         unit=history.unit,
-        picture=_draw(shown, f"{file.name}: {reasons[0]}", history.unit, target) if shown else None,
+        picture=_save(picture(shown, f"{file.name}: {reasons[0]}", history.unit), target) if shown else None,
+        torn=history.torn,
+        notes=notes,
+        assumptions=assumptions,
+    )
+
+
+def _is_list_append(file: Path, history: History, arguments: argparse.Namespace) -> bool:
+    """Choose the model. Raises HistoryFormatError if the options do not fit the history."""
+    has_registers = len(history) > len(history.transactions)
+    if arguments.model == "register" and not has_registers:
+        raise HistoryFormatError(f"{file}: contains only transactions on lists; use --model list-append")
+    if has_registers and arguments.model != "list-append" and not arguments.isolation:
+        return False
+    if not history.transactions:
+        raise HistoryFormatError(f"{file}: contains no transaction on lists; leave out --model and --isolation")
+    if arguments.initial not in (None, "nil", "null"):
+        raise HistoryFormatError(f"{file}: --initial does not apply to transactions: every list is empty at first")
+    return True
+
+
+def _check_transactions(
+    file: Path, name: str | None, history: History, arguments: argparse.Namespace, target: Path | None, *, read_s: float
+) -> CheckedHistory:
+    from ha.check import transactions  # noqa: PLC0415  (registers do not need it)
+
+    begun_s = perf_counter()
+    isolation: transactions.Isolation = arguments.isolation or "serializable"
+    # Jepsen records an invocation first. Our format has one line for each transaction, so a cut loses whole ones.
+    result = transactions.check(history.transactions, isolation, is_complete=not (history.torn and name == "ha"))
+    checked_s = perf_counter() - begun_s
+    found, notes, assumptions = result.anomalies, list(history.notes), []
+    if len(history) > len(history.transactions):
+        notes.append("Operations on registers were ignored. --model register checks them.")
+    if found and not arguments.isolation:
+        assumptions.append("This assumes that the store promises serializability. If not, use --isolation.")
+    if any(anomaly.name == "garbage" for anomaly in found):
+        assumptions.append("This assumes that every list is empty at first, and that no append is missing.")
+    reasons = [f"{anomaly.name}: {anomaly.summary}" for anomaly in found]
+    return CheckedHistory(
+        file=str(file),
+        format=name,
+        model="list-append",
+        verdict=verdict_text(isolation, is_valid=result.verdict),
+        operations=len(history.transactions),
+        read_s=round(read_s, 6),
+        checked_s=round(checked_s, 6),
+        shrunk_s=0.0,
+        method="by dependencies",
+        explanation=[result.inconclusive_reason] if result.verdict is None else reasons,
+        anomalies=found,
+        unit=history.unit,
+        picture=_save(anomalies.picture(found[0], history.unit), target) if found else None,
         torn=history.torn,
         notes=notes,
         assumptions=assumptions,
@@ -151,12 +210,12 @@ def _read(file: Path, name: str | None, step: Callable[[str], None]) -> tuple[st
     return known.name, known.read(data, str(file), lambda done: step(f"{done:,} operations read"))
 
 
-def _draw(shown: Sequence[ShownOperation], title: str, unit: str, target: Path | None) -> str | None:
+def _save(drawing: str, target: Path | None) -> str | None:
     if target is None:
         return None
     try:
         target.parent.mkdir(parents=True, exist_ok=True)
-        target.write_text(picture(shown, title, unit) + "\n", encoding="utf-8")
+        target.write_text(drawing + "\n", encoding="utf-8")
     except OSError as error:
         raise CommandError(f"{target}: cannot be written: {error.strerror}", errors.BAD_INPUT) from error
     return str(target)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from itertools import takewhile
 from time import monotonic  # noqa: TID251  (when to redraw is a matter of real time)
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 from rich.console import Console, Group, RenderableType
@@ -15,17 +16,13 @@ from rich.text import Text
 
 from ha.check.linearizability.search import Limit
 from ha.history.formats.format import Unit
-from ha.history.result import ShownOperation
-from ha.report import text
+from ha.history.result import Anomaly, ShownOperation
+from ha.report import anomalies, text
 from ha.report.progress import Display
 from ha.report.terminal import mark, plain_table
 
-HistoryVerdict: TypeAlias = Literal["linearizable", "not linearizable", "undecided"]
-
-_SIGNS: dict[HistoryVerdict, str] = {"linearizable": "✓", "not linearizable": "✗", "undecided": "?"}
-_STYLES: dict[HistoryVerdict, str] = {
-    "linearizable": "bold green", "not linearizable": "bold red", "undecided": "bold yellow"
-}  # fmt: skip
+_SIGNS = {True: "✓", False: "✗", None: "?"}
+_STYLES = {True: "bold green", False: "bold red", None: "bold yellow"}
 _ADVICE: dict[Limit, str] = {
     "budget": "A larger --budget allows a longer search.",
     "memory": "Check a shorter history, or one with fewer concurrent clients or unknown outcomes.",
@@ -41,7 +38,9 @@ class CheckedHistory(msgspec.Struct, frozen=True, kw_only=True):
     file: str
     format: str | None
     """None: the file is empty."""
-    verdict: HistoryVerdict
+    model: Literal["register", "list-append"] = "register"
+    verdict: str
+    """``linearizable`` or an isolation level, the same after ``not``, or ``undecided``."""
     operations: int
     read_s: float
     checked_s: float
@@ -51,6 +50,8 @@ class CheckedHistory(msgspec.Struct, frozen=True, kw_only=True):
     gave_up: Limit | None = None
     """The limit that ended an undecided search."""
     counterexample: Sequence[ShownOperation] = ()
+    anomalies: Sequence[Anomaly] = ()
+    """Of transactions: an example of each kind."""
     unit: Unit = "s"
     """The unit of the times in the counterexample."""
     picture: str | None = None
@@ -61,6 +62,14 @@ class CheckedHistory(msgspec.Struct, frozen=True, kw_only=True):
     """What was ignored in the file, and how it was interpreted."""
     assumptions: Sequence[str] = ()
     """The assumptions on which the counterexample rests, each with the option that changes it."""
+
+    @property
+    def is_valid(self) -> bool | None:
+        return None if self.verdict == "undecided" else not self.verdict.startswith("not ")
+
+
+def verdict_text(promise: str, *, is_valid: bool | None) -> str:
+    return {True: promise, False: f"not {promise}", None: "undecided"}[is_valid]
 
 
 class Checked(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,20 +84,22 @@ def render(found: Sequence[CheckedHistory]) -> RenderableType:
 
 
 def _details(one: CheckedHistory) -> RenderableType:
+    noun = "operation" if one.model == "register" else "transaction"
     head = Text()
-    head.append(f"{_SIGNS[one.verdict]} {one.verdict.capitalize()}", style=_STYLES[one.verdict])
+    head.append(f"{_SIGNS[one.is_valid]} {one.verdict.replace('-', ' ').capitalize()}", style=_STYLES[one.is_valid])
     head.append(f"  {one.file}\n", style="bold")
     head.append(
-        f"{text.plural(one.operations, 'operation')} ({one.format or 'empty'}), read in {_time(one.read_s)}, "
+        f"{text.plural(one.operations, noun)} ({one.format or 'empty'}), read in {_time(one.read_s)}, "
         f"checked {one.method} in {_time(one.checked_s)}"
     )
     if one.torn:
         head.append("\nThe last line is incomplete and was ignored.", style="yellow")
-    for line in one.explanation:
-        head.append(f"\n{line[:1].upper()}{line[1:]}", style="red" if one.verdict == "not linearizable" else "yellow")
+    for line in () if one.anomalies else one.explanation:
+        head.append(f"\n{line[:1].upper()}{line[1:]}", style="red" if one.is_valid is False else "yellow")
     if one.gave_up is not None:
         head.append(f"\n{_ADVICE[one.gave_up]}")
     parts: list[RenderableType] = [head, *([_counterexample(one)] if one.counterexample else [])]
+    parts += [anomalies.as_text(anomaly, one.unit) for anomaly in one.anomalies]
     if one.assumptions or one.notes:
         parts.append(Text("\n".join([*one.assumptions, *one.notes]), style="yellow"))
     return Group(*(Padding(part, (0, 0, 1, 0)) for part in parts))
@@ -118,11 +129,13 @@ def _table(found: Sequence[CheckedHistory]) -> RenderableType:
         shown = ""
         if one.counterexample:
             shown = text.plural(len(one.counterexample), "operation") + (f": {one.picture}" if one.picture else "")
+        elif one.anomalies:
+            shown = ", ".join(anomaly.name for anomaly in one.anomalies) + (f": {one.picture}" if one.picture else "")
         elif one.verdict == "undecided":
             shown = f"undecided: out of {one.gave_up}" if one.gave_up else "undecided"
         if one.torn:
             shown = "; ".join(filter(None, [shown, "incomplete last line ignored"]))
-        sign, method = mark(_SIGNS[one.verdict]), Text(one.method.partition(" (")[0])
+        sign, method = mark(_SIGNS[one.is_valid]), Text(one.method.partition(" (")[0])
         table.add_row(
             sign,
             Text(one.file.removeprefix(place)),
@@ -131,10 +144,12 @@ def _table(found: Sequence[CheckedHistory]) -> RenderableType:
             method,
             Text(shown),
         )
-    verdicts = [one.verdict for one in found]
-    counts = [f"{verdicts.count(verdict):,} {verdict}" for verdict in _SIGNS if verdict in verdicts]
+    verdicts = Counter(one.verdict for is_valid in _SIGNS for one in found if one.is_valid is is_valid)
+    counts = [f"{count:,} {verdict}" for verdict, count in verdicts.items()]
     advice = [_ADVICE[limit] for limit in _ADVICE if any(one.gave_up == limit for one in found)]
     advice += [f"{one.file.removeprefix(place)}: {note}" for one in found for note in (*one.assumptions, *one.notes)]
+    undecided = [one for one in found if one.model == "list-append" and one.is_valid is None]
+    advice += [f"{one.file.removeprefix(place)}: {reason}" for one in undecided for reason in one.explanation]
     return Group(table, Text("\n".join([f"\n{text.count(len(found))} histories: {', '.join(counts)}", *advice])))
 
 

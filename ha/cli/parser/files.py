@@ -28,15 +28,25 @@ def add_list(commands: Commands) -> None:
 def add_check(commands: Commands) -> None:
     parser = commands.add_parser(
         "check",
-        help="check a recorded history for linearizability",
+        help="check a recorded history for linearizability or isolation",
         description="Check histories recorded by ha, Jepsen, Knossos, Maelstrom, Porcupine, etcd's robustness tests or "
-        "your own program. Exit code: 0 all are linearizable, 1 one is not, 2 bad input, 3 one is undecided.",
+        "your own program. Exit code: 0 all are valid, 1 one is not, 2 bad input, 3 one is undecided.",
     )
     parser.add_argument("files", nargs="+", type=Path, metavar="FILE", help="a history")
     parser.add_argument(
         "--format",
         metavar="NAME",
         help="ha, jepsen, jepsen-independent, jepsen-single, kv or etcd (default: detected from the content)",
+    )
+    parser.add_argument(
+        "--model",
+        choices=("register", "list-append"),
+        help="linearizable registers, or transactions on lists (default: detected from the content)",
+    )
+    parser.add_argument(
+        "--isolation",
+        choices=("serializable", "snapshot-isolation", "read-committed"),
+        help="the level that transactions on lists must keep (default: serializable)",
     )
     parser.add_argument("--initial", metavar="VALUE", help="the first value of every key (default: keys are absent)")
     parser.add_argument(

@@ -35,6 +35,8 @@ class History:
     calls: Sequence[Call] = ()
     store: Sequence[Operation] = ()
     """Operations on the store itself."""
+    transactions: Sequence[Operation] = ()
+    """Transactions on lists."""
     initial: str | None = None
     """The value of every key at the beginning, for `calls`."""
     unit: Unit = "line"
@@ -51,7 +53,7 @@ class History:
 
     def __len__(self) -> int:
         objects = len(self.calls) + self.failed if self.columns is None else len(self.columns)
-        return objects + len(self.store) + len(self.etcd)
+        return objects + len(self.store) + len(self.etcd) + len(self.transactions)
 
 
 @dataclass(frozen=True, slots=True)

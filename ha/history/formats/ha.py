@@ -1,8 +1,8 @@
 """Our own ``history.jsonl``: one `ha.history.Operation` per line.
 
-Operations on objects become columns, at a few hundred thousand per second. Operations on the store itself remain
-objects, because their requests and responses are checked as a whole. Without any revision, the history is checked by
-values alone. Operations that only measure availability are skipped.
+Operations on objects become columns, at a few hundred thousand per second. Operations on the store itself and
+transactions on lists remain objects, because they are checked as a whole. Without any revision, the history is checked
+by values alone. Operations that only measure availability are skipped.
 
 This module reads exactly what `ha` writes. Any other file goes through `lenient`, which is slower and reports errors.
 """
@@ -17,12 +17,14 @@ from itertools import compress
 
 import msgspec
 import numpy as np
+from msgspec import UNSET
 
 from ha.history import AVAILABILITY_ONLY, Operation, OperationType
 from ha.history.calls import Call, client_name, to_call
 from ha.history.columns import NONE, OUTCOMES, TYPES, Columns, Rows
 from ha.history.formats.format import Format, History, LineError, ReadProgress, as_text, as_utf8
 from ha.history.jsonl import is_cut_off
+from ha.history.lists import ReadList
 
 _CHUNK_BYTES = 4 << 20
 _OBJECT_TYPES: tuple[OperationType, ...] = ("read", "write", "cas", "create", "delete")
@@ -55,12 +57,12 @@ def _read_exact(data: bytes, progress: ReadProgress) -> History:
     last = data[data.rfind(b"\n") + 1 :]
     torn = bool(last.strip()) and is_cut_off(last)
     file = _File(data + b"\n" if last.strip() and not torn else data)
-    rows, store = file.read(progress)
+    rows, whole = file.read(progress)
     columns = rows.columns(file.operation)
     _check(columns, file.number)
     if _has_revisions(columns):
-        return History(columns=columns, store=store, unit="s", torn=torn)
-    return _by_value(file.calls, History(store=store, unit="s", torn=torn))
+        return _with_whole(whole, History(columns=columns, unit="s", torn=torn))
+    return _by_value(file.calls, _with_whole(whole, History(unit="s", torn=torn)))
 
 
 def _read_lenient(text: str, progress: ReadProgress) -> History:
@@ -68,12 +70,12 @@ def _read_lenient(text: str, progress: ReadProgress) -> History:
 
     file = lenient.read(text, progress)
     for number, operation, _ in file.lines:
-        _check_store_operation(operation, number)
-    store = [line.operation for line in file.lines if line.operation.store is not None]
+        _check_whole(operation, number)
+    whole = [line.operation for line in file.lines if _is_whole(line.operation)]
     lines = [line for line in file.lines if _is_on_object(line.operation)]
     columns = Columns.of([line.operation for line in lines])
     _check(columns, lambda row: lines[row].number)
-    history = History(columns=columns, store=store, unit="s", torn=file.torn, notes=file.notes)
+    history = _with_whole(whole, History(columns=columns, unit="s", torn=file.torn, notes=file.notes))
     if not _has_revisions(columns):
         history = replace(history, columns=None)
     elif not any(line.call for line in lines):
@@ -86,8 +88,18 @@ def _by_value(calls: Sequence[Call | None], history: History) -> History:
     return replace(history, calls=known, failed=0 if known else len(calls))
 
 
+def _with_whole(whole: Sequence[Operation], history: History) -> History:
+    store = [operation for operation in whole if operation.store is not None]
+    return replace(history, store=store, transactions=[operation for operation in whole if operation.store is None])
+
+
+def _is_whole(operation: Operation) -> bool:
+    """Whether an operation is one on the store, or a transaction on lists."""
+    return operation.store is not None or operation.transaction is not UNSET
+
+
 def _is_on_object(operation: Operation) -> bool:
-    return operation.store is None and operation.type not in AVAILABILITY_ONLY
+    return not _is_whole(operation) and operation.type not in AVAILABILITY_ONLY
 
 
 class _File:
@@ -100,24 +112,26 @@ class _File:
         """The rows as calls, if none has a revision."""
 
     def read(self, progress: ReadProgress) -> tuple[Rows, list[Operation]]:
-        """The operations on objects as rows, and those on the store."""
+        """The operations on objects as rows, and those that stay whole."""
         rows, position, number = Rows(), 0, 1
-        store: list[Operation] = []
+        whole: list[Operation] = []
         while True:
             end = self._data.rfind(b"\n", position, position + _CHUNK_BYTES) + 1
             end = end or self._data.find(b"\n", position) + 1
             if not end:
-                return rows, store
+                return rows, whole
             lines = self._data[position : end - 1].split(b"\n")
             operations = list(map(_decoder.decode, lines))
             lengths = np.fromiter(map(len, lines), np.int64, len(lines)) + 1
             starts = position + np.concatenate([[0], np.cumsum(lengths[:-1])])
-            is_object = [o.store is None and o.type not in AVAILABILITY_ONLY for o in operations]
+            is_object = [
+                o.store is None and o.transaction is UNSET and o.type not in AVAILABILITY_ONLY for o in operations
+            ]
             if not all(is_object):
                 for index, operation in enumerate(operations):
-                    if operation.store is not None:
-                        _check_store_operation(operation, number + index)
-                        store.append(operation)
+                    if _is_whole(operation):
+                        _check_whole(operation, number + index)
+                        whole.append(operation)
                 operations = list(compress(operations, is_object))
                 starts = starts[is_object]
             if len(self.calls) == len(rows) and not any(o.revision for o in operations):
@@ -125,7 +139,7 @@ class _File:
             rows.extend(operations)
             self._starts.frombytes(starts.tobytes())
             position, number = end, number + len(lines)
-            progress(len(rows) + len(store))
+            progress(len(rows) + len(whole))
 
     def operation(self, row: int) -> Operation:
         start = self._starts[row]
@@ -171,9 +185,12 @@ def _check_overlaps(columns: Columns, number: Callable[[int], int]) -> None:
         raise LineError(number(later), reason, "one operation at a time for each client")
 
 
-def _check_store_operation(operation: Operation, number: int) -> None:
-    if operation.store is None:
+def _check_whole(operation: Operation, number: int) -> None:
+    if not _is_whole(operation):
         return
+    steps = operation.transaction or ()
+    if operation.outcome == "ok" and any(isinstance(step, ReadList) and step.elements is None for step in steps):
+        raise LineError(number, "successful read without a result", "a list; [] for an absent key")
     if operation.completed_s is None and operation.outcome != "info":
         raise LineError(number, *_ENDLESS)
     if operation.completed_s is not None and operation.completed_s < operation.invoked_s:

@@ -1,7 +1,8 @@
 """The histories of Jepsen, Knossos and Maelstrom, and the maps of texts in Porcupine's tests.
 
 They come in three notations: EDN (`edn`), JSON with the same fields (`json_objects`), and text (`jepsen_log`). Each
-is read into entries, and `pairing` builds calls from them. Entries of the nemesis are skipped.
+is read into entries, from which `pairing` builds calls, or `transactions` builds transactions. Entries of the nemesis
+are skipped.
 """
 
 from __future__ import annotations
@@ -11,16 +12,19 @@ from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
+from operator import itemgetter
 from typing import Any
 
 from ha.history.formats.format import Format, History, LineError, ReadProgress, as_text, ignored_fields
 from ha.history.formats.pairing import FUNCTIONS, MISSING, Entry, pair
 from ha.history.formats.texts import Symbol
+from ha.history.formats.transactions import pair_transactions, resembles_steps
 
 _ALLOWED = "a map with process, type (invoke, ok, fail or info), f and value, and optionally key"
 _KINDS = ("invoke", "ok", "fail", "info")
 _FIELDS = frozenset({"process", "type", "f", "value", "key", "index", "time", "error", "exception", "node"})
 _EDN = r"(?:\s|;[^\n]*\n|[\[(]|#_)*(?:(?:#[\w./-]+\s*)?\{[\s,]*(?:[:;]|$)|[\])]\s*$)"
+_JSON_STEPS = r'"value"\s*:\s*\[\s*\[\s*":?(?:r|w|append)"'
 _STRING = r'"([^"\\]*(?:\\.[^"\\]*)*)"'
 _KV_LINE = (
     rf"\{{:process (\d+), :type :(invoke|ok|fail|info), :f :(get|put|append), :key {_STRING}, "
@@ -36,7 +40,8 @@ def is_log(data: bytes) -> bool:
 def _matches(head: bytes) -> bool:
     text = head.decode("utf-8", "replace")
     if _is_json(text):
-        return '"f"' in text and '"process"' in text and '"invoked_s"' not in text
+        is_jepsen = ('"f"' in text and '"process"' in text) or re.search(_JSON_STEPS, text) is not None
+        return is_jepsen and '"invoked_s"' not in text
     return _is_edn(text)
 
 
@@ -58,7 +63,8 @@ def _read(data: bytes, source: str, progress: ReadProgress, *, independent: bool
     text = as_text(data)
     try:
         entries, details = _entries(text)
-        history = pair(entries, independent=independent)
+        has_transactions = "txn" in map(itemgetter(3), entries)
+        history = pair_transactions(entries) if has_transactions else pair(entries, independent=independent)
     except LineError as error:
         raise error.in_file(source, text) from error
     progress(len(history))
@@ -129,10 +135,12 @@ def _from_maps(maps: Iterable[tuple[int, dict[str, Any]]]) -> tuple[list[Entry],
     for number, fields in maps:
         if fields.get("process") in (":nemesis", "nemesis"):
             continue
+        if fields.get("f") is None and resembles_steps(fields.get("value")):  # as in Elle's examples
+            fields.update(f="txn", process=fields.get("process") or 0)
         process, kind, function = (_word(fields, name, number) for name in ("process", "type", "f"))
         if kind not in _KINDS:
             raise LineError(number, f"unknown type {kind}", _ALLOWED)
-        if kind == "info" and not process.isdigit() and function not in FUNCTIONS:
+        if kind == "info" and not process.isdigit() and function not in (*FUNCTIONS, "txn"):
             continue  # a nemesis with another name
         names.update(fields)
         indexes.append(fields.get("index"))

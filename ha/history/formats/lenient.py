@@ -21,10 +21,13 @@ from ha.history.calls import NAMED, Call, client_name
 from ha.history.formats.format import LineError, ReadProgress, ignored_fields
 from ha.history.formats.json_objects import JsonObjects
 from ha.history.formats.texts import Texts, render
+from ha.history.formats.transactions import StepReader
+from ha.history.lists import Step
 
 _ALLOWED = (
     'a JSON object with "client", "type" (read, write, cas, create or delete), "key", "invoked_s", "outcome" (ok, fail '
-    'or info), and optionally "value", "expected", "revision", "completed_s", "workload", "error"'
+    'or info), and optionally "value", "expected", "revision", "completed_s", "workload", "error"; a txn has '
+    '"transaction": [["append", KEY, ELEMENT], ["r", KEY, LIST], ...] in place of "key"'
 )
 _FIELDS = frozenset(Operation.__struct_fields__) - {"transaction"}
 _DECISIVE = ("value", "expected", "revision", "workload")
@@ -71,6 +74,7 @@ class _Converter:
     def __init__(self, objects: list[dict[str, Any]]) -> None:
         self.ignored: set[str] = set()
         self._keys, self._values = Texts(), Texts()
+        self._steps = StepReader(absent=None)
         self._has_revisions = any(fields.get("revision") for fields in objects)
         self._has_numbers = any(type(fields.get("value")) in (int, float) for fields in objects)
         self._strings = {fields["value"] for fields in objects if isinstance(fields.get("value"), str)}
@@ -79,6 +83,13 @@ class _Converter:
         """Raises ValueError."""
         extra = fields.keys() - _FIELDS
         known: dict[str, Any] = {name: _whole(value) for name, value in fields.items() if name in _FIELDS}
+        is_transaction = known.get("type") == "txn" and known.get("store") is None
+        if is_transaction and ("transaction" in extra or "key" not in known):
+            extra.discard("transaction")
+            known.setdefault("key", "")
+            steps: tuple[Step, ...] | None = self._steps(fields.get("transaction"))
+        else:
+            steps = None
         self._check_extra(extra, known)
         by_value = known.get("type") == "cas" and "expected" in known and self._is_value(known, extra)
         expected = self._values(known.pop("expected")) if by_value else None
@@ -98,6 +109,8 @@ class _Converter:
             operation = msgspec.convert(known, Operation)
         except msgspec.ValidationError as error:
             raise ValueError(error) from error
+        if steps is not None:
+            return msgspec.structs.replace(operation, transaction=steps), None
         if not by_value:
             return operation, None
         call = Call(

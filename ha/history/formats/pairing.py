@@ -29,7 +29,7 @@ FUNCTIONS: Final[dict[str, CallType]] = {
 
 _REGISTER = "register"
 _SEQUENTIAL = "one operation at a time for each process, completed as it was invoked"
-_MODELS = "read, write and cas of a register; get, put and append of a text. Other models cannot be checked"
+_MODELS = "read, write and cas of a register; get, put and append of a text; txn. Other models cannot be checked"
 _VALUES = "a number, nil or other EDN; [EXPECTED NEW] for a cas; with independent keys [KEY VALUE] in every line"
 _AS_PAIRS = "The register holds pairs. If they are [key value], use --format jepsen-independent."
 _AS_KEYS = "Each value is [key value]. If one register holds pairs, use --format jepsen-single."

@@ -1,0 +1,124 @@
+"""Transactions on lists from Jepsen's entries: ``:f :txn`` with a value such as ``[[:append 1 5] [:r 1 [4 5]]]``.
+
+The invocation has the appends, and the completion the results of the reads. There nil is the empty list. A transaction
+without a completion has an unknown outcome. A history may also consist of completions alone, as in Elle's examples.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import count
+from operator import lt
+from typing import NamedTuple
+
+from ha.history import Operation, Outcome
+from ha.history.calls import NAMED
+from ha.history.formats.format import History, LineError
+from ha.history.formats.pairing import MISSING, Entry
+from ha.history.formats.texts import Texts, render
+from ha.history.lists import Append, Element, ReadList, Step
+
+_STEPS = "a list of [:append KEY ELEMENT] and [:r KEY LIST]. Other transactions cannot be checked"
+_SEQUENTIAL = "one transaction at a time for each process, completed as it was invoked"
+_OUTCOMES: dict[str, Outcome] = {"ok": "ok", "fail": "fail", "info": "info"}
+_READS, _APPENDS = ("r", ":r"), ("append", ":append")
+
+
+def resembles_steps(value: object) -> bool:
+    """Whether a value begins like a transaction."""
+    first = value[0] if isinstance(value, list) and value else None
+    return isinstance(first, list) and len(first) == 3 and first[0] in (*_READS, *_APPENDS, "w", ":w")
+
+
+class StepReader:
+    """Converts the transactions of one file."""
+
+    def __init__(self, *, absent: tuple[()] | None) -> None:
+        """`absent`: the elements of a read that returns nil."""
+        self._absent = absent
+        self._keys, self._elements = Texts(), Texts()
+
+    def __call__(self, value: object) -> tuple[Step, ...]:
+        """Raises ValueError."""
+        if not isinstance(value, list):
+            raise ValueError("the steps of the transaction are missing")  # noqa: TRY004  (the file is wrong)
+        return tuple(map(self._step, value))
+
+    def _step(self, step: object) -> Step:
+        if isinstance(step, list) and len(step) == 3 and (key := self._keys(step[1])) is not None:
+            function, _, value = step
+            if function in _APPENDS:
+                return Append(key, self._element(value))
+            if function in _READS and value is None:
+                return ReadList(key, self._absent)
+            if function in _READS and isinstance(value, list):
+                return ReadList(key, tuple([item if type(item) is int else self._element(item) for item in value]))
+        raise ValueError(f"unsupported step {render(step)[:40]}")
+
+    def _element(self, value: object) -> Element:
+        if type(value) is int or (isinstance(value, float) and value.is_integer()):
+            return int(value)
+        text = self._elements(value)
+        if text is None:
+            raise ValueError("an element is missing")
+        return text
+
+
+class _Invocation(NamedTuple):
+    line: int
+    time: float
+    steps: tuple[Step, ...]
+
+
+def pair_transactions(entries: Sequence[Entry]) -> History:
+    """Return the transactions in the order of completion. Raises LineError."""
+    lines = [entry[0] for entry in entries]
+    by_line = all(map(lt, lines, lines[1:]))
+    has_invocations = any(entry[2] == "invoke" for entry in entries)
+    reader = StepReader(absent=())
+    running: dict[str, _Invocation] = {}
+    found = []
+    for entry, time in zip(entries, lines if by_line else count(1), strict=False):
+        line, process, kind = entry[:3]
+        invocation = running.pop(process, None) if has_invocations else _Invocation(line, time, _steps(entry, reader))
+        if kind == "invoke":
+            if invocation is not None:
+                reason = f"process {process} still has the transaction of line {invocation.line}"
+                raise LineError(line, reason, _SEQUENTIAL)
+            running[process] = _Invocation(line, time, _steps(entry, reader))
+            continue
+        if invocation is None:
+            raise LineError(line, f"process {process} has no transaction to complete", _SEQUENTIAL)
+        steps = _steps(entry, reader) if kind == "ok" else _requests(invocation.steps)
+        if _requests(steps) != _requests(invocation.steps):
+            raise LineError(line, f"process {process} invoked other steps in line {invocation.line}", _SEQUENTIAL)
+        found.append(_operation(process, steps, invocation.time, time, _OUTCOMES[kind]))
+    found += [_operation(process, _requests(one.steps), one.time, None, "info") for process, one in running.items()]
+    return History(transactions=found, unit="line" if by_line else "entry")
+
+
+def _steps(entry: Entry, reader: StepReader) -> tuple[Step, ...]:
+    line, _, _, function, _, value = entry
+    if function != "txn" and value is not MISSING and not resembles_steps(value):
+        raise LineError(line, f"operation :{function} among transactions", _STEPS)
+    try:
+        return reader(value)
+    except ValueError as error:
+        raise LineError(line, str(error), _STEPS) from error
+
+
+def _requests(steps: Sequence[Step]) -> tuple[Step, ...]:
+    return tuple([step if isinstance(step, Append) else ReadList(step.key) for step in steps])
+
+
+def _operation(process: str, steps: tuple[Step, ...], start: float, end: float | None, outcome: Outcome) -> Operation:
+    return Operation(
+        workload=f"process {process}",
+        client=NAMED,
+        type="txn",
+        key="",
+        invoked_s=start,
+        completed_s=end,
+        outcome=outcome,
+        transaction=steps,
+    )
