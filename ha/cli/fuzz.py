@@ -25,7 +25,9 @@ from ha.fuzz.tasks import CYCLE, Space
 from ha.fuzz.workers import WorkerLostError, Workers, processes
 from ha.mutants import registry
 from ha.report.fuzz import SearchProgress, steps_section, summary
+from ha.spec import Scenario, Topology
 from ha.spec.catalogue import resolve
+from ha.spec.document import Document
 from ha.spec.engines import engine_of
 from ha.spec.load import load_document, load_scenario, load_topology
 
@@ -55,10 +57,6 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
 def fuzz(arguments: argparse.Namespace) -> int:
     if arguments.out is not None and arguments.out.suffix != ".yaml":
         raise CommandError(f"--out: the file name must end in .yaml: {arguments.out}", errors.BAD_INPUT)
-    topology = load_topology(arguments.topology, engine=arguments.engine, world="sim")
-    behaviour = arguments.behaviour or (topology.behaviour if _names_behaviour(arguments.topology) else None)
-    space = Space(topology=topology, mutant=arguments.mutant, behaviour=behaviour)
-    _check_mutant(space)
     limits = Limits(
         first_seed=CYCLE * randbelow(2**28) if arguments.seed is None else arguments.seed,
         seeds=arguments.seeds,
@@ -66,6 +64,16 @@ def fuzz(arguments: argparse.Namespace) -> int:
         keep_going=arguments.keep_going,
     )
     _check_writable(arguments.out or Path(f"repro-{limits.first_seed}.yaml"))
+    document = load_document(resolve(arguments.topology, kinds=["topology"]))
+    given = document.spec.topology if isinstance(document.spec, Scenario) else document.spec
+    if isinstance(given, Topology) and given.system is not None:
+        from ha.cli.fuzz_system import fuzz_system  # noqa: PLC0415  (slow to import)
+
+        return fuzz_system(arguments, limits)
+    topology = load_topology(arguments.topology, engine=arguments.engine, world="sim")
+    behaviour = arguments.behaviour or (topology.behaviour if _names_behaviour(document) else None)
+    space = Space(topology=topology, mutant=arguments.mutant, behaviour=behaviour)
+    _check_mutant(space)
     tally = Tally()
     interrupted = False
     try:
@@ -81,9 +89,8 @@ def fuzz(arguments: argparse.Namespace) -> int:
     return errors.INTERRUPTED if interrupted else _exit_code(tally)
 
 
-def _names_behaviour(name: str) -> bool:
+def _names_behaviour(document: Document) -> bool:
     """Report whether the file of a topology sets ``behaviour``, and does not leave it to the default."""
-    document = load_document(resolve(name, kinds=["topology"]))
     written = document.references.get("topology", document)
     return any(field in written.lines for field in ("behaviour", "topology.behaviour"))
 

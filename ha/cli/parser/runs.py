@@ -102,11 +102,14 @@ def add_fuzz(commands: Commands) -> None:
         "fuzz",
         help="search for faults that break the cluster",
         description="Simulate random clusters, clients and faults. Each seed grows a tree of short cases. "
-        "The first failure ends the search: it is shrunk and written to a file that repeats it (ha run FILE). Exit "
-        "code: 0 nothing found, 1 a failure, 2 bad input, 3 inconclusive.",
+        "The first failure ends the search: it is shrunk and written to a file that repeats it (ha run FILE). "
+        "A System is not simulated: each seed is one real run with random faults, and the result states how often it "
+        "fails. Exit code: 0 nothing found, 1 a failure, 2 bad input, 3 inconclusive.",
     )
-    parser.add_argument("topology", help="the largest cluster to simulate: a file or a catalogue name")
-    parser.add_argument("--budget", type=duration, metavar="60s", help="time to search (default: 60s without --seeds)")
+    parser.add_argument("topology", help="the largest cluster to simulate, or a System: a file or a catalogue name")
+    parser.add_argument(
+        "--budget", type=duration, metavar="60s", help="time to search (default without --seeds: 60s, for a System 5m)"
+    )
     parser.add_argument("--seeds", type=positive, metavar="N", help="number of seeds (default: no limit)")
     parser.add_argument("--seed", type=seed, metavar="FIRST", help="the first seed (default: a new one)")
     parser.add_argument("--keep-going", action="store_true", help="continue after a failure")

@@ -38,6 +38,19 @@ experiment:
   workloads: [{type: register, rate: 10}]
   faults: [{fault: pause, target: control-plane-3, at: 1s, for: 300ms}]
 """
+SYSTEM = """
+apiVersion: ha/v1
+kind: System
+name: my-store
+roles:
+  server:
+    count: 3
+    command: [python3, "{here}/server.py", --listen, "{address}:8000", --peers, "{peers}", --data, "{data}"]
+    ready: {http: "8000/health"}
+    leader: {http: "8000/status", pointer: /is_leader}
+client: {type: http, port: 8000, read: "GET /kv/{key}", write: "PUT /kv/{key}"}
+promises: [linearizable]
+"""
 REFERENCES = "apiVersion: ha/v1\nkind: Scenario\nname: both\ntopology: {}\nexperiment: {}\n"
 
 
@@ -47,7 +60,7 @@ def write(tmp_path: Path) -> Callable[[str, str], Path]:
 
     def write(name: str, text: str) -> Path:
         path = tmp_path / name
-        path.parent.mkdir(exist_ok=True)
+        path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
         return path
 

@@ -1,0 +1,197 @@
+"""``ha fuzz`` of a System: random schedules in the real world, one run at a time."""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import sys
+import textwrap
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from time import monotonic  # noqa: TID251  (the budget is real time)
+
+import msgspec
+
+from ha.chaos.injector import describe
+from ha.cli import errors
+from ha.cli.errors import CommandError
+from ha.cli.json_output import show_json
+from ha.cli.parser import parser
+from ha.cli.repeat import command
+from ha.cli.run_directory import create_run_directory
+from ha.cli.run_once import run_once
+from ha.fuzz.search import Limits
+from ha.fuzz.system_search import Outcome, SystemFailure, SystemSearch
+from ha.history.result import Result
+from ha.report.directory import REPORT
+from ha.report.text import plural
+from ha.spec import Scenario
+from ha.spec.load import load_scenario
+from ha.spec.problems import Problem, SpecError
+from ha.spec.write import dump
+
+BUDGET_S = 300.0
+_SIMULATION_OPTIONS = ("jobs", "cluster", "mutant", "engine", "behaviour")
+
+
+class _Runs:
+    """Runs scenarios as ``ha run`` does, each in a numbered directory, and writes the files that repeat failures."""
+
+    def __init__(self, directory: Path, out: Path | None) -> None:
+        self._directory, self._out = directory, out
+        self._count = 0
+        self.repros: dict[int, Path] = {}
+        """By seed."""
+        self.inconclusive: Outcome | None = None
+        """The last such run."""
+
+    def run(self, scenario: Scenario, purpose: str) -> Outcome:
+        """Raises CommandError if a program does not start, and after Ctrl-C."""
+        assert scenario.seed is not None
+        self._count += 1
+        print(f"ha: run {self._count} ({purpose}, seed {scenario.seed}): {_schedule(scenario)}", file=sys.stderr)
+        directory = self._directory / str(self._count)
+        file = directory / "inputs" / "scenario.yaml"  # the report repeats this run, not the final schedule
+        draft = self._directory / file.name
+        draft.write_text(dump(scenario), encoding="utf-8")
+        try:
+            done = run_once(scenario, [draft], scenario.seed, parser().parse_args(["run", str(file)]), directory)
+            outcome = outcome_of(done.result, directory)
+        except CommandError as error:
+            if error.code != errors.INCONCLUSIVE:
+                raise
+            outcome = Outcome(verdict="inconclusive", reason=str(error), directory=str(directory))
+        finally:
+            draft.unlink()
+        print(f"ha: {outcome.verdict}" + ("" if outcome.verdict == "pass" else f": {outcome.reason}"), file=sys.stderr)
+        if outcome.verdict == "pass":
+            shutil.rmtree(directory)
+        elif outcome.verdict == "inconclusive":
+            if self.inconclusive is not None:
+                shutil.rmtree(self.inconclusive.directory)
+            self.inconclusive = outcome
+        return outcome
+
+    def _repro(self, seed: int) -> Path:
+        """Return the file of a seed. The first one is `out`, and later ones have their seed in the name."""
+        if self._out is None:
+            return Path(f"repro-{seed}.yaml").absolute()
+        is_first = next(iter(self.repros), seed) == seed
+        return (self._out if is_first else self._out.with_stem(f"{self._out.stem}-{seed}")).absolute()
+
+    def save(self, failure: SystemFailure) -> None:
+        path = self.repros[failure.seed] = self._repro(failure.seed)
+        found = f"Found by ha fuzz, seed {failure.seed}: {failure.outcome.reason}"
+        comment = [*textwrap.wrap(found, 110), _rate(failure), f"Repeat: {command(['run', str(path)])}"]
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(dump(failure.scenario, comment="\n".join(comment)), encoding="utf-8")
+
+
+def outcome_of(result: Result, directory: Path) -> Outcome:
+    """Return what a run means for the search. A linearizability search that gave up has found nothing."""
+    is_undecided = result.checks.linearizable is None
+    kinds = [kind for kind in result.convicted_by if not (kind == "linearizability" and is_undecided)]
+    verdict = "inconclusive" if result.verdict == "fail" and not kinds else result.verdict
+    return Outcome(verdict=verdict, kinds=kinds, reason=result.reason, directory=str(directory))
+
+
+def fuzz_system(arguments: argparse.Namespace, limits: Limits) -> int:
+    _refuse_options(arguments)
+    base = load_scenario(arguments.topology).scenario
+    budget_s = BUDGET_S if arguments.budget is None and arguments.seeds is None else arguments.budget
+    limits = msgspec.structs.replace(limits, budget_s=budget_s, shrink_s=budget_s or float("inf"))
+    directory = create_run_directory(None, f"fuzz-{base.topology.name}-{limits.first_seed}")
+    runs = _Runs(directory, arguments.out)
+    search = SystemSearch(base, limits, runs.run, runs.save, monotonic)
+    is_interrupted = False
+    try:
+        search.search()
+    except (KeyboardInterrupt, CommandError) as error:
+        is_interrupted = not isinstance(error, CommandError) or error.code == errors.INTERRUPTED
+        if not is_interrupted and not search.failures:
+            raise
+        print(f"ha: {str(error) or 'interrupted'}", file=sys.stderr)
+    if not any(directory.iterdir()):
+        directory.rmdir()
+    if arguments.json:
+        show_json({**_found(search, runs), "interrupted": is_interrupted})
+    else:
+        print(*_summary(search, runs), sep="\n")
+    if is_interrupted:
+        return errors.INTERRUPTED
+    if search.failures:
+        return errors.FAILED
+    return errors.OK if search.verdicts["pass"] > search.verdicts["inconclusive"] else errors.INCONCLUSIVE
+
+
+def _refuse_options(arguments: argparse.Namespace) -> None:
+    problem = partial(
+        Problem, file=arguments.topology, allowed="--budget, --seeds, --seed, --keep-going, --out, --json"
+    )
+    reason = "but a System is searched in the real world, one run at a time"
+    given = {name: value for name in _SIMULATION_OPTIONS if (value := getattr(arguments, name)) not in (None, 1)}
+    if given:
+        raise SpecError(problem(field=f"--{name}", message=f"found {one}, {reason}") for name, one in given.items())
+
+
+def _schedule(scenario: Scenario) -> str:
+    faults = [
+        f"{fault.fault} {describe(fault)} at {fault.at_s:g}s" + (f" for {fault.for_s:g}s" if fault.for_s else "")
+        for fault in scenario.experiment.faults
+    ]
+    return "; ".join(faults) or "no fault"
+
+
+def _rate(failure: SystemFailure) -> str:
+    if not failure.repeats:
+        return "How often it fails was not measured."
+    unclear = sum(one.verdict == "inconclusive" for one in failure.repeats)
+    rate = f"It failed again in {failure.failed} of {plural(len(failure.repeats), 'run')}"
+    return f"{rate} ({unclear} inconclusive)." if unclear else f"{rate}."
+
+
+def _summary(search: SystemSearch, runs: _Runs) -> Iterator[str]:
+    verdicts = search.verdicts
+    yield (
+        f"{search.base.topology.name}: {plural(verdicts.total(), 'schedule')} from seed {search.limits.first_seed}: "
+        f"{verdicts['pass']} passed, {verdicts['fail']} failed, {verdicts['inconclusive']} inconclusive."
+    )
+    if not search.failures and runs.inconclusive is not None:
+        yield f"The last inconclusive run is in {runs.inconclusive.directory}: {runs.inconclusive.reason}"
+    for failure in search.failures:
+        yield f"\nSeed {failure.seed} fails ({failure.kind}): {failure.outcome.reason}"
+        yield f"  faults: {_schedule(failure.scenario)}"
+        if failure.seed in runs.repros:
+            drawn, left = plural(failure.drawn_faults, "fault"), len(failure.scenario.experiment.faults)
+            yield f"  shrunk: from {drawn} to {left}, in {plural(failure.tried, 'run')}"
+            yield f"  rate:   {_rate(failure)}"
+            yield f"  repeat: {command(['run', str(runs.repros[failure.seed])])}"
+        yield f"  report: {Path(failure.outcome.directory) / REPORT}"
+
+
+def _found(search: SystemSearch, runs: _Runs) -> dict[str, object]:
+    """Return the output of ``--json``."""
+    failures = [
+        {
+            "seed": failure.seed,
+            "verdict": "fail",
+            "kinds": failure.outcome.kinds,
+            "reason": failure.outcome.reason,
+            "faults": len(failure.scenario.experiment.faults),
+            "tried": failure.tried,
+            "runs": len(failure.repeats),
+            "failed": failure.failed,
+            "repro": str(runs.repros[failure.seed]) if failure.seed in runs.repros else None,
+            "report": str(Path(failure.outcome.directory) / REPORT),
+        }
+        for failure in search.failures
+    ]
+    return {
+        "topology": search.base.topology.name,
+        "first_seed": search.limits.first_seed,
+        "seeds": search.verdicts.total(),
+        "passed": search.verdicts["pass"],
+        "inconclusive": search.verdicts["inconclusive"],
+        "failures": failures,
+    }
