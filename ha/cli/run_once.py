@@ -40,7 +40,7 @@ def run_once(spec: Scenario, files: Sequence[Path], seed: int, arguments: argpar
     """Run a scenario with one seed and write its run directory."""
     directory = create_run_directory(out, f"{spec.name}-{seed}")
     copy_inputs(directory, files)
-    words = _repeating_arguments(arguments, seed)
+    words = _repeating_arguments(arguments, seed, is_absolute=spec.topology.system is not None)
     repeat = command(["run", *words])
     if spec.world == "sim":
         done = _run_simulated(spec, seed, directory, repeat)
@@ -101,8 +101,12 @@ def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> R
     return done
 
 
-def _repeating_arguments(arguments: argparse.Namespace, seed: int) -> list[str]:
-    """The arguments of ``ha run`` that repeat a run."""
-    options = {"--chaos": arguments.chaos, "--world": arguments.world, "--max-rate": arguments.max_rate}
+def _repeating_arguments(arguments: argparse.Namespace, seed: int, *, is_absolute: bool) -> list[str]:
+    """The arguments of ``ha run`` that repeat a run. `is_absolute`: they work from any directory."""
+    file, chaos = (
+        str(Path(name).absolute()) if is_absolute and name and Path(name).is_file() else name
+        for name in (arguments.file, arguments.chaos)
+    )
+    options = {"--chaos": chaos, "--world": arguments.world, "--max-rate": arguments.max_rate}
     given = [word for option, value in options.items() if value is not None for word in (option, str(value))]
-    return [arguments.file, *given, *topology_words(arguments), "--seed", str(seed)]
+    return [file, *given, *topology_words(arguments), "--seed", str(seed)]

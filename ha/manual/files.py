@@ -12,7 +12,11 @@ from ha.spec.benchmarks import Benchmark
 from ha.spec.load import API_VERSION
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, ScenarioFile, Topology
+from ha.spec.system import CLIENT_OPTIONS, CLIENT_PORTS, CLIENT_WORKLOADS, PROMISES
+from ha.spec.system_file import SystemFile
+from ha.spec.system_rules import NODES_MAX, UNSUPPORTED_FAULTS
 from ha.spec.targets import LEADERS
+from ha.spec.templates import PLACEHOLDERS
 from ha.spec.timings import PRESETS, Timings
 from ha.spec.types import describe_type, fields_of, is_duration, struct_or_name, unwrap
 from ha.spec.vocabulary import ROLES, MutantName
@@ -24,6 +28,16 @@ nodes:
   - {role: worker, count: 2}
 etcd: {topology: stacked}
 timings: fast"""
+_SYSTEM = """\
+name: my-store
+roles:
+  server:
+    count: 3
+    command: [python3, "{here}/server.py", --listen, "{address}:8000", --peers, "{peers}", --data, "{data}"]
+    ready: {http: 8000/health}
+    leader: {http: 8000/status, pointer: /is_leader}
+client: {type: http, port: 8000, read: "GET /kv/{key}", write: "PUT /kv/{key}"}
+promises: [linearizable]"""
 _EXPERIMENT = """\
 name: kill-etcd-leader
 claim: Writes resume after the loss of the etcd leader.
@@ -65,11 +79,32 @@ A file beyond a limit is refused with exit code 2. The totals count again after 
 | what | at most |
 |---|---|
 | size of a file, with its aliases written out | {parse.MAX_BYTES >> 20} MiB |
+| nodes of a System | {NODES_MAX} |
 | nesting | {parse.MAX_DEPTH} levels |
 | faults of a run, with every repetition by `every` | {limits.MAX_FAULTS:,} |
 | requests of a run: `rate` times `duration`, over all workloads. A closed loop counts as \
 {limits.CLOSED_LOOP_PER_S:,} a second | {limits.MAX_REQUESTS:,} |
 | polls of a run: `duration` divided by `observe` | {limits.MAX_REQUESTS:,} |"""
+
+_BRACES = """\
+Only a lower-case name in braces is a placeholder, so `{"id": {index}}`, `cluster { port: 6222 }` and `${HOME}` need no
+escape. `{{name}}` is the text `{name}`. In YAML, put text that begins with a brace in quotes.
+
+```text
+{peers|{node}=http://{address}:2380}               the --initial-cluster of etcd
+{peers|server.{index}={address}:2888:3888|\\n}      the servers of ZooKeeper, one in each line
+{first||replicaof {address.redis-1} 6379}          every Redis but the first is a replica
+```"""
+
+_ON_A_SYSTEM = """\
+- Targets: `all`, a role, a node, `leader` and `followers`. If several roles have the probe `leader`, these two mean
+  the role of the client, or else the first one. `ROLE-leader` and `ROLE-followers` name another.
+- Each workload must test one of the promises.
+- `expect.recovery` takes `first_write`, and `raft_election`: the time until another node claims to lead.
+- `expect: {conviction: {by: durability}}` expects a violation. The other checkers are `linearizability` and
+  `transactions`.
+- Times are never scaled, and `tuned_for` has no effect.
+- `--world sim`, `--real`, `--engine`, `--timings` and the other options of Kubernetes are refused."""
 
 _OTHER_TOOLS = """\
 ## Files of other tools
@@ -85,6 +120,7 @@ _DOCUMENTS: dict[str, tuple[type[msgspec.Struct], str]] = {
     "Topology": (Topology, _TOPOLOGY),
     "Experiment": (Experiment, _EXPERIMENT),
     "Scenario": (ScenarioFile, _SCENARIO),
+    "System": (SystemFile, _SYSTEM),
     "Benchmark": (Benchmark, _BENCHMARK),
 }
 
@@ -109,6 +145,8 @@ def _page() -> Iterator[str]:
         yield from _struct(cls)
         yield from ["", "```yaml", f"apiVersion: {API_VERSION}", f"kind: {kind}", example, "```"]
         yield from _described(cls, described)
+        if cls is SystemFile:
+            yield from _system()
     for name, measure in MEASURES.items():
         yield from ["", f"### measure: {name}", ""]
         yield from _struct(measure, base=Benchmark)
@@ -116,6 +154,27 @@ def _page() -> Iterator[str]:
     yield from _targets()
     yield from _presets()
     yield from ["", _LIMITS, "", _OTHER_TOOLS]
+
+
+def _system() -> Iterator[str]:
+    yield from ["", "### Placeholders", ""]
+    yield "They work in `command`, `setup`, the values of `env` and `files`, and the texts of a probe."
+    yield "A value never passes through a shell, and never becomes several arguments."
+    yield from ["", "| placeholder | value |", "|---|---|"]
+    for name, meaning in PLACEHOLDERS.items():
+        yield f"| <code>{name.replace('|', '&#124;')}</code> | {meaning} |"
+    yield from ["", _BRACES, "", "### Clients and promises", ""]
+    yield from ["| client | usual port | can test | options |", "|---|---|---|---|"]
+    for client, workloads in CLIENT_WORKLOADS.items():
+        promises = ", ".join(name for name, kind in PROMISES.items() if kind.workload in workloads)
+        options = "; ".join(
+            f"`{name}`" + (f": {', '.join(values)}" if values else "")
+            for name, values in CLIENT_OPTIONS.get(client, {}).items()
+        )
+        options = options if client in CLIENT_OPTIONS else "the parameters of its library"
+        yield f"| `{client}` | {CLIENT_PORTS.get(client, '')} | {promises} | {options} |"
+    yield from ["", "### Experiments on a System", "", _ON_A_SYSTEM, "", "| fault | why it is refused |", "|---|---|"]
+    yield from (f"| `{name}` | {reason} |" for name, reason in UNSUPPORTED_FAULTS.items())
 
 
 def _described(cls: type[msgspec.Struct], described: set[type[msgspec.Struct]]) -> Iterator[str]:
@@ -146,14 +205,16 @@ def _value(field: inspect.Field) -> str:
         struct, name = struct_or_name(type_)
         if isinstance(name, inspect.LiteralType):
             return f"{describe_type(name)}, or a [{struct.cls.__name__}](#{struct.cls.__name__.lower()})"
-        return f"a name, a path, or the fields of [{struct.cls.__name__}](#kind-{struct.cls.__name__.lower()})"
+        anchor = ("kind-" if struct.cls.__name__ in _DOCUMENTS else "") + struct.cls.__name__.lower()
+        return f"a name, a path, or the fields of [{struct.cls.__name__}](#{anchor})"
     inner = unwrap(type_.item_type) if isinstance(type_, inspect.ListType) else type_
     if inner == inspect.type_info(MutantName):
         return "[mutants](mutants.md), a list" if inner is not type_ else "a [mutant](mutants.md)"
     if isinstance(inner, inspect.StructType):
         return f"[{inner.cls.__name__}](#{inner.cls.__name__.lower()})" + (", a list" if inner is not type_ else "")
     if isinstance(type_, inspect.DictType) and isinstance(value := unwrap(type_.value_type), inspect.StructType):
-        return f"[{value.cls.__name__}](#{value.cls.__name__.lower()}) by {describe_type(type_.key_type)}"
+        key = "name" if isinstance(unwrap(type_.key_type), inspect.StrType) else describe_type(type_.key_type)
+        return f"[{value.cls.__name__}](#{value.cls.__name__.lower()}) by {key}"
     return describe_type(field.type)
 
 
@@ -183,7 +244,7 @@ def _parts(cls: type[msgspec.Struct]) -> list[type[msgspec.Struct]]:
             type_ = unwrap(type_.item_type)
         elif isinstance(type_, inspect.DictType):
             type_ = unwrap(type_.value_type)
-        elif isinstance(type_, inspect.UnionType) and isinstance(struct_or_name(type_)[1], inspect.LiteralType):
+        elif isinstance(type_, inspect.UnionType) and struct_or_name(type_)[0].cls not in (Topology, Experiment):
             type_ = struct_or_name(type_)[0]
         if isinstance(type_, inspect.StructType):
             found[type_.cls] = None
@@ -199,6 +260,7 @@ def _targets() -> Iterator[str]:
     yield "- a role: " + ", ".join(f"`{role}`" for role in ROLES) + " (`etcd`: the hosts of the etcd members)"
     yield "- resolved when the fault is injected: " + ", ".join(f"`{name}`" for name in LEADERS)
     yield "- a node: `control-plane-1`, `worker-2`, `etcd-3`, `load-balancer`"
+    yield from ["", "A System has [its own targets](#experiments-on-a-system)."]
 
 
 def _presets() -> Iterator[str]:

@@ -204,5 +204,5 @@ class SystemSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
 
     def ready_probe(self, role: str) -> Probe | None:
         """Return the probe of a role, or its default. None: a node is ready while its process runs."""
-        has_port = role == self.client_role and self.client.port is not None
-        return self.roles[role].ready or (Probe(tcp=self.client.port) if has_port else None)
+        port = self.client.port or CLIENT_PORTS.get(self.client.type)
+        return self.roles[role].ready or (Probe(tcp=port) if port and role == self.client_role else None)

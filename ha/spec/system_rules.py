@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.model import Experiment, LogLine, Workload
 from ha.spec.problems import Problem, Report, SpecError, join_or, nearest, report_duplicates
-from ha.spec.system import CLIENT_WORKLOADS, PROMISES, Probe, RoleSpec, SystemSpec
+from ha.spec.system import CLIENT_OPTIONS, CLIENT_WORKLOADS, PROMISES, ClientSpec, Probe, RoleSpec, SystemSpec
 from ha.spec.targets import is_about_leader
 from ha.spec.templates import Scope, TemplateError, expand
 from ha.spec.vocabulary import CLIENTS, FaultName, WorkloadType
@@ -47,6 +47,7 @@ def system(spec: SystemSpec, report: Report) -> None:
         for field, template in _templates(role):
             _check_template(template, scope, f"{path}.{field}", report)
     _check_client(spec, report)
+    _check_client_options(spec.client, report)
     report_duplicates(spec.promises, "promises", "promise", report)
     if (able := CLIENT_WORKLOADS.get(spec.client.type)) is not None:
         for i, promise in enumerate(spec.promises):
@@ -151,6 +152,18 @@ def _check_client(spec: SystemSpec, report: Report) -> None:
             report(path, "is missing: the http client requires it", allowed=allowed)
         elif not _REQUEST.fullmatch(request) or set(re.findall(r"\{[^{}]*\}|[{}]", request)) != {"{key}"}:
             report(path, f"found {request!r}", allowed=allowed)
+
+
+def _check_client_options(client: ClientSpec, report: Report) -> None:
+    if (known := CLIENT_OPTIONS.get(client.type)) is None:
+        return
+    for name, value in client.options.items():
+        path = f"client.options.{name}"
+        if name not in known:
+            allowed = ", ".join(known) or "no options"
+            report(path, f"unknown option of the {client.type} client", allowed=allowed, near=nearest(name, known))
+        elif (values := known[name]) is not None and value not in values:
+            report(path, f"found {value!r}", allowed=", ".join(values), near=nearest(value, values))
 
 
 def refuse_options(spec: SystemSpec | None, options: Mapping[str, object], file: str = "") -> None:

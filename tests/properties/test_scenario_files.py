@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from ha.spec import Scenario
-from ha.spec.catalogue import catalogue
+from ha.spec.catalogue import SYSTEMS, catalogue
 from ha.spec.load import load, scenario
 from ha.spec.override import override
 from ha.spec.write import dump
@@ -39,7 +39,7 @@ def test_any_scenario_survives_a_round_trip(tmp_path: Path, spec: Scenario, comm
 
 @pytest.mark.parametrize("name", [name for name, path in catalogue().items() if path.parent.name != "benchmarks"])
 def test_the_catalogue_survives_a_round_trip(tmp_path: Path, name: str) -> None:
-    spec = override(scenario(name), world="sim", seed=7)
+    spec = override(scenario(name), world="real" if catalogue()[name].parent.name == SYSTEMS else "sim", seed=7)
     assert read_back(tmp_path, dump(spec)) == spec
 
 

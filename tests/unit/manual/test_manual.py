@@ -29,7 +29,7 @@ def test_catalogue_explains_why_an_experiment_does_not_run_on_the_real_etcd() ->
 
 def test_examples_of_the_file_format_are_valid(tmp_path: Path) -> None:
     blocks = files.markdown().split("```yaml\n")[1:]
-    assert len(blocks) == 4
+    assert len(blocks) == 5
     (tmp_path / "topologies").mkdir()
     for block in blocks:
         text = block.split("```")[0]

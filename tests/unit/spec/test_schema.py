@@ -10,6 +10,7 @@ import pytest
 import yaml
 from jsonschema import Draft202012Validator
 
+from ha.spec.catalogue import SYSTEMS, catalogue
 from ha.spec.schema import KINDS, schema
 
 ROOT = Path(__file__).parents[3]
@@ -17,7 +18,7 @@ FILES = sorted(
     path
     for directory in ("topologies", "chaos", "benchmarks", "tests/simulation/regressions")
     for path in (ROOT / directory).glob("*.yaml")
-)
+) + [path for path in catalogue().values() if path.parent.name == SYSTEMS]
 TOPOLOGY = {"apiVersion": "ha/v1", "kind": "Topology", "name": "mine", "nodes": [{"role": "control-plane"}]}
 EXPERIMENT = {
     "apiVersion": "ha/v1",
