@@ -31,6 +31,7 @@ nav:
       - Install: how-to/install.md
       - Upgrade: how-to/upgrade.md
       - Test your own system: how-to/own-system.md
+      - Clients and promises: how-to/clients.md
       - Test your operator and your manifests: how-to/operators.md
       - Watch a cluster, and break it: how-to/live.md
       - Use kubectl on a cluster: how-to/kubectl.md
