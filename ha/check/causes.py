@@ -17,8 +17,9 @@ from math import inf
 
 from ha.check.availability import FLOOR_S, PAUSE_S, floor_s
 from ha.check.reachability import hit_nodes
+from ha.check.refusals import without_refusals
 from ha.check.summary import due_s, ended_s, group_of, is_failed
-from ha.history import FaultEvent, Operation
+from ha.history import FaultEvent, Operation, PhaseEvent
 from ha.history.result import DegradedWindow, FaultRecord, NodeRecord, Run, Window
 from ha.spec.faults import INSTANT, OF_PROCESSES
 from ha.spec.vocabulary import CLIENTS
@@ -43,14 +44,24 @@ def in_force(fault: FaultRecord) -> Window:
     return Window(fault.injected_s, until_s)
 
 
+def measured_operations(run: Run) -> list[Operation]:
+    """Return the operations that count for availability: all but those that followers of a user's system refused."""
+    if run.result.system is None:
+        return run.operations
+    ends_s = [one.at_s for one in run.events if isinstance(one, PhaseEvent) and one.phase == "recovery"]
+    return without_refusals(run.operations, min([inf, *ends_s, *(fault.injected_s for fault in run.result.faults)]))
+
+
 def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
     """Return the faults that the evidence connects with a window of failed or slow requests, in order."""
-    requests = sorted((one for one in run.operations if group_of(one) == group), key=due_s)
-    nodes, path = run.result.nodes, _path(group, requests)
+    requests = sorted((one for one in measured_operations(run) if group_of(one) == group), key=due_s)
+    # Which nodes a user's system needs is unknown: any fault may affect it, and none is sufficient.
+    is_known = run.result.system is None
+    nodes, path = run.result.nodes, _path(group, requests) if is_known else ()
     faults = [fault for fault in run.result.faults if fault.nodes and (not path or _touches(fault, path, nodes))]
     triggers = [fault for fault in faults if _is_trigger(fault, window, requests, floor_s(group))]
     during = Window(window.start_s, window.end_s - min(FLOOR_S, window.length_s / 2))
-    sufficient = _sufficient(faults, during, path or _API_PATH, nodes) if group != "service" else []
+    sufficient = _sufficient(faults, during, path or _API_PATH, nodes) if is_known and group != "service" else []
     found, spans = [fault for fault, _ in sufficient], {span for _, span in sufficient}
     is_explained = bool(spans) and 2 * sum(span.length_s for span in spans) >= window.length_s
     if not is_explained or min(span.start_s for span in spans) > window.start_s + floor_s(group):

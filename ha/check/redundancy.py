@@ -1,14 +1,15 @@
 """Redundancy: when every component of the cluster was healthy again, as the observer saw it.
 
 Healthy means: every etcd member responds, every API server is ready, the load balancer uses every backend, and every
-Node is Ready. Before that, the loss of another machine may stop a cluster that normally survives it.
+Node is Ready; in a user's system, every node is ready. Before that, the loss of another machine may stop a
+cluster that normally survives it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ha.history import BackendChange, Event, MemberSample, NodeCondition, ReadyChange
+from ha.history import BackendChange, Event, MemberSample, NodeCondition, NodeReady, ReadyChange
 
 
 def redundant_at_s(events: Sequence[Event], since_s: float) -> float | None:
@@ -25,6 +26,8 @@ def redundant_at_s(events: Sequence[Event], since_s: float) -> float | None:
                 component, is_healthy = ("backend", event.backend), event.up
             case NodeCondition():
                 component, is_healthy = ("node", event.node), event.ready == "True"
+            case NodeReady():
+                component, is_healthy = ("node", event.node), event.ready
             case _:
                 continue
         if is_healthy:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -19,6 +19,8 @@ from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.json_output import show_json
 from ha.cli.local_clusters import (
+    CANNOT_START,
+    NOT_READY,
     Condition,
     DamagedError,
     KeeperArguments,
@@ -40,7 +42,7 @@ from ha.systems import require_runnable
 from ha.world.real import daemon
 
 _UP_LIMIT_S = 210.0
-"""Longer than the keeper waits for any cluster."""
+"""Longer than the keeper waits for any Kubernetes cluster. A System adds its own limit."""
 _DOWN_GRACE_S = 10.0
 _POLL_S = 0.05
 
@@ -91,11 +93,12 @@ def _start(cluster: LocalCluster, topology: Topology) -> SystemState:
         raise CommandError(f"{root}: cannot store a cluster: {error.strerror}", errors.BAD_INPUT) from error
     draft = Path(log.name)  # the keeper renames it when it holds the lock
     keeper = KeeperArguments(name=cluster.name, log=str(draft), topology=topology)
+    limit_s = _UP_LIMIT_S + (topology.system.ready_within_s if topology.system else 0.0)
     with log:
         try:
             pid, started = daemon.spawn("ha.cli.keeper", [keeper.encode()], log)
             with StepProgress(progress_console(), f"starting {cluster.name}") as progress:
-                state = run_interruptible(partial(_wait_ready, cluster, pid, started, draft, progress))
+                state = run_interruptible(partial(_wait_ready, cluster, pid, started, draft, progress, limit_s))
             if state is not None:
                 return state
             log.seek(0)
@@ -106,19 +109,28 @@ def _start(cluster: LocalCluster, topology: Topology) -> SystemState:
             raise CommandError(str(error), errors.INTERRUPTED) from error
         finally:
             draft.unlink(missing_ok=True)
-    reason = output[-1] if output else "its background process exited without a message"
+    reason, code = _failure(output)
     if cluster.keeper() is not None:
         raise CommandError(reason, errors.BAD_INPUT)
     message = f"cluster {cluster.name} did not start: {reason}\n    logs: {cluster.directory}, {cluster.log}"
-    raise CommandError(message, errors.INCONCLUSIVE)
+    raise CommandError(message, code)
+
+
+def _failure(output: Sequence[str]) -> tuple[str, int]:
+    """Return why a keeper with this output ended, and the exit code for that."""
+    for number, line in enumerate(output):
+        for prefix, code in ((NOT_READY, errors.INCONCLUSIVE), (CANNOT_START, errors.BAD_INPUT)):
+            if line.startswith(prefix):
+                return "\n".join(output[number:]).removeprefix(prefix), code
+    return output[-1] if output else "its background process exited without a message", errors.INCONCLUSIVE
 
 
 async def _wait_ready(
-    cluster: LocalCluster, pid: int, started: str, draft: Path, progress: StepProgress
+    cluster: LocalCluster, pid: int, started: str, draft: Path, progress: StepProgress, limit_s: float
 ) -> SystemState | None:
     """The cluster of this keeper when it is ready; None if the keeper ended. Its last log line is the progress."""
     try:
-        with trio.move_on_after(_UP_LIMIT_S):
+        with trio.move_on_after(limit_s):
             while daemon.is_alive(pid, started):
                 with suppress(DamagedError):  # a file of the previous cluster of this name
                     state = cluster.state()

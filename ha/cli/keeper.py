@@ -10,18 +10,19 @@ import shutil
 import sys
 from functools import partial
 from pathlib import Path
+from pkgutil import resolve_name
 from secrets import randbelow
 
 import msgspec
 
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
-from ha.cli.local_clusters import KeeperArguments, LocalCluster, local_cluster
-from ha.cluster.keep import describe
-from ha.cluster.system import KUBERNETES
+from ha.cli.local_clusters import CANNOT_START, NOT_READY, KeeperArguments, LocalCluster, local_cluster
 from ha.experiment import worlds
-from ha.experiment.keep import ServePage, serve_system
+from ha.experiment.keep import Describe, ServePage, serve_system
 from ha.spec import Topology
-from ha.system import NotReadyError
+from ha.spec.problems import SpecError
+from ha.system import NotReadyError, StartFailedError
+from ha.systems import system_of
 from ha.world.real import daemon
 from ha.world.real.namespaces.refusals import NamespacesRefusedError
 from ha.world.real.zygote.process import ZygoteProcess
@@ -48,13 +49,16 @@ def _load_page() -> ServePage:
 
 
 def _keep(topology: Topology, cluster: LocalCluster) -> int:
+    describe: Describe = resolve_name(f"ha.{'cluster' if topology.system is None else 'custom'}.keep:describe")
+    zygote = ZygoteProcess.fork(cluster.directory)  # it inherits the components that are imported by now
+    system = system_of(topology)  # after the fork: its checkers may import numpy
     work = partial(
         serve_system,
-        KUBERNETES,
+        system,
         topology,
         cluster.name,
         describe=describe,
-        open_world=partial(worlds.real, KUBERNETES.programs, zygote=ZygoteProcess.fork(cluster.directory)),
+        open_world=partial(worlds.real, system.programs, zygote=zygote),
         directory=cluster.directory,
         seed=randbelow(2**31),
         identity=daemon.identity(),
@@ -63,8 +67,11 @@ def _keep(topology: Topology, cluster: LocalCluster) -> int:
     )
     try:
         run_interruptible(work)
+    except (StartFailedError, SpecError) as error:
+        print(f"{CANNOT_START}{error}")
+        return 1
     except (NotReadyError, NamespacesRefusedError) as error:
-        print(error)
+        print(f"{NOT_READY}{error}")
         return 1
     except InterruptedByUserError:
         pass

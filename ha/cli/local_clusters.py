@@ -25,6 +25,8 @@ from ha.spec import Topology
 from ha.system.state import SystemState
 from ha.world.real import daemon
 
+NOT_READY, CANNOT_START = "not ready: ", "cannot start: "
+"""These begin the last message of a keeper, which may have several lines. The second: the user's file is wrong."""
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
@@ -126,7 +128,7 @@ def _decode_state(data: bytes) -> SystemState:
     if "page" not in fields and isinstance(fields.get("shape"), dict):
         fields |= {"page": "", "shape": {"security": "none", **fields["shape"]}}
     state = msgspec.convert(fields, SystemState)
-    return state if getattr(state.shape, "system", None) else msgspec.convert(fields, ClusterState, str_keys=True)
+    return state if state.shape.system else msgspec.convert(fields, ClusterState, str_keys=True)
 
 
 def is_name(name: str) -> bool:

@@ -16,11 +16,12 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from ha.cli import errors
+from ha.cli import errors, system_status
 from ha.cli.console import result_console, show
 from ha.cli.interrupts import is_interrupt
 from ha.cli.json_output import show_json
 from ha.cli.local_clusters import Condition, DamagedError, LocalCluster, existing_cluster, local_clusters
+from ha.cli.system_status import SystemReport
 from ha.cluster.cluster_state import ClusterState
 from ha.cluster.ports import KUBE_PROXY
 from ha.cluster.view import MemberStatus, leader_of, member_status
@@ -32,6 +33,7 @@ from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE
 from ha.report.quorum import quorum_loss
+from ha.system.state import SystemState
 from ha.world import Address, Network
 from ha.world.real.network import LoopbackNetwork
 
@@ -81,6 +83,13 @@ class ClusterReport(msgspec.Struct, frozen=True, kw_only=True):
     quorum_loss: str | None = None
     """Why the etcd members are too few to elect a leader. None: they are enough."""
 
+    @property
+    def leader(self) -> str | None:
+        return self.etcd_leader
+
+
+Report: TypeAlias = ClusterReport | SystemReport
+
 
 def lost_quorum(members: Members) -> str | None:
     is_learner = {node: status.is_learner for node, status in members.items() if status is not None}
@@ -97,7 +106,12 @@ async def query_members(state: ClusterState) -> Members:
     return dict(zip(state.members, await gather(query_member, state.members.values()), strict=True))
 
 
-async def query(state: ClusterState) -> ClusterReport:
+async def query(state: SystemState) -> Report:
+    """Return the current health of a Kubernetes cluster or of a user's system."""
+    return await (_query_cluster(state) if isinstance(state, ClusterState) else system_status.query(state))
+
+
+async def _query_cluster(state: ClusterState) -> ClusterReport:
     """Query every component at once, each with a timeout of one second."""
     responses = _Responses(state)
     await responses.gather()
@@ -211,7 +225,7 @@ def status(arguments: argparse.Namespace) -> int:
     return errors.OK if healthy else errors.FAILED
 
 
-async def _reports(clusters: Sequence[LocalCluster]) -> list[ClusterReport]:
+async def _reports(clusters: Sequence[LocalCluster]) -> list[Report]:
     """The health of every cluster that is up. The others are explained on stderr."""
     reports = []
     for cluster in clusters:
@@ -246,8 +260,10 @@ def _watch(clusters: Sequence[LocalCluster]) -> None:
             raise
 
 
-def render(report: ClusterReport) -> RenderableType:
+def render(report: Report) -> RenderableType:
     """The health of a cluster as a table."""
+    if isinstance(report, SystemReport):
+        return system_status.render(report)
     leader = f"{report.etcd_leader or 'none'}, term {'unknown' if report.term is None else report.term}"
     lines = [Text.assemble((report.name, "bold"), f" ({report.topology}, {report.etcd} etcd): ", _health(report))]
     if report.quorum_loss is not None:

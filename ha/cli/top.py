@@ -32,6 +32,7 @@ from ha.live.snapshot import Health, NodeState, Snapshot
 from ha.metrics import parse
 from ha.report.text import degraded_share, seconds
 from ha.spec.engines import engine_of
+from ha.system.state import SystemState
 from ha.world import Address
 from ha.world.real.network import LoopbackNetwork
 
@@ -65,7 +66,7 @@ def top(arguments: argparse.Namespace) -> int:
 class _Queried:
     """A cluster without a live view: the table of ``ha status`` is all that is known."""
 
-    def __init__(self, state: ClusterState) -> None:
+    def __init__(self, state: SystemState) -> None:
         self._state = state
 
     async def observe_once(self) -> RenderableType:
@@ -82,9 +83,9 @@ class _Queried:
 class _Observed:
     """The latest state of a cluster, and the number of requests to its API servers."""
 
-    def __init__(self, state: ClusterState) -> None:
+    def __init__(self, state: SystemState) -> None:
         self._state = state
-        self._net = LoopbackNetwork("127.0.0.1", tls=state.tls)
+        self._net = LoopbackNetwork("127.0.0.1", tls=state.tls if isinstance(state, ClusterState) else None)
         self._latest: Snapshot | None = None
         self._received_s = 0.0
         self._changed = trio.Event()
@@ -120,7 +121,7 @@ class _Observed:
 
     async def _receive(self) -> None:
         """Receive each new state. Raises CommandError when the cluster stops."""
-        client = Client(self._net, Address.parse(self._state.page.removeprefix("http://").partition("/")[0]))
+        client = Client(self._net, Address.parse(self._state.page_address))
         received = b""
         try:
             async with client.stream("GET", "/state", connect_timeout_s=_TIMEOUT_S) as response:
@@ -142,6 +143,8 @@ class _Observed:
 
     async def _poll(self) -> None:
         """Query what the live view does not observe: request rates, and which members can vote."""
+        if not isinstance(self._state, ClusterState):
+            return
         async with trio.open_nursery() as nursery:
             for node, address in self._state.api_servers.items():
                 nursery.start_soon(self._measure_rate, node, Address.parse(address))
@@ -215,7 +218,9 @@ def _nodes(nodes: Sequence[NodeState], rates: Mapping[str, float]) -> Table:
     """Columns that apply to no node are left out."""
     columns: dict[str, list[str]] = {
         "NODE": [node.name for node in nodes],
+        "ROLE": [node.role for node in nodes],
         "STATE": [node.state for node in nodes],
+        "LEADER": ["★" if node.leads else "" for node in nodes],
         "ETCD": [node.etcd for node in nodes],
         "API SERVER": [node.api_server for node in nodes],
         "REQ/S": [f"{rates[node.name]:.0f}" if node.name in rates else "" for node in nodes],

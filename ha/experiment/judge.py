@@ -31,7 +31,7 @@ from ha.experiment.recording import Recording
 from ha.experiment.run import ActiveRun, Observed
 from ha.history import AVAILABILITY_ONLY, ComponentExit, Event, FaultEvent, Operation, ProcessRestart
 from ha.history.columns import Columns
-from ha.history.result import Checks, Claim, FaultRecord, Restart, Result, Run, ShownOperation
+from ha.history.result import Checks, Claim, FaultRecord, Restart, Result, Run, ShownOperation, SystemRecord
 from ha.history.watch import WatchRecord
 from ha.spec import Checker, Conviction, Scenario
 from ha.spec.durations import format_duration
@@ -93,6 +93,7 @@ def judge(
         world=world,
         behaviour=topology.behaviour,
         network=topology.network if world == "real" else None,
+        system=SystemRecord.of(topology),
         mutant=scenario.mutant,
         engine=topology.etcd.engine,
         timings=topology.timings_name,

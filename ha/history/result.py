@@ -11,7 +11,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from ha.history import Event, Operation, Outcome
-from ha.spec import Checker
+from ha.spec import Checker, Topology
 
 Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
 
@@ -264,6 +264,34 @@ class NodeRecord(msgspec.Struct, frozen=True, kw_only=True):
     components: list[str]
 
 
+class SystemRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """What reports need to know about a user's system."""
+
+    promises: list[str]
+    client: str
+    """The type of its clients."""
+    client_role: str
+    """The role that they connect to."""
+    leader_role: str | None
+    """The role of the target ``leader``. None: no role has a leader."""
+    timeout_s: float
+    """Of a call of a client. A probe may take as long."""
+
+    @classmethod
+    def of(cls, topology: Topology) -> SystemRecord | None:
+        """Return None for Kubernetes."""
+        spec = topology.system
+        if spec is None:
+            return None
+        return cls(
+            promises=list(spec.promises),
+            client=spec.client.type,
+            client_role=spec.client_role,
+            leader_role=spec.leader_role,
+            timeout_s=spec.client.timeout_s,
+        )
+
+
 class Machine(msgspec.Struct, frozen=True, kw_only=True):
     """The machine of the run."""
 
@@ -322,6 +350,8 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """``loopback`` or ``namespaces``. None in a simulation, and in results of releases that had only loopback."""
     behaviour: str | None = None
     """``upstream`` or ``hardened``. None in results of releases whose model was always hardened."""
+    system: SystemRecord | None = None
+    """Set for a user's system, to which `engine`, `timings` and `behaviour` do not apply. None: Kubernetes."""
     mutant: str | None = None
     """The bug that was planted."""
     trace_digest: str | None = None

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Literal, NamedTuple
 
 from ha.cluster.ports import API_SERVER, ETCD_CLIENT, KUBE_PROXY, LOAD_BALANCER_STATS
-from ha.history.result import NodeRecord
+from ha.history.result import NodeRecord, SystemRecord
 from ha.spec import Fault, FaultName, Target, Topology
 from ha.spec.durations import format_duration
 from ha.spec.engines import engine_of
@@ -113,6 +113,13 @@ def explain(node: NodeRecord, component: str | None, *, insecure: bool = False) 
     return found._replace(command=found.command.format(node=node.name, scheme=scheme, address=node.address))
 
 
+def explain_system(node: NodeRecord, system: SystemRecord) -> Explanation:
+    """Describe a node of a user's system."""
+    place = f", at {node.address}" if node.address else ""
+    clients = f" The {system.client} clients connect to it." if node.role == system.client_role else ""
+    return Explanation(f"A node of the role {node.role}{place}.{clients}", link="", command="")
+
+
 def _fault(name: FaultName, select: str, take: Literal["one", "majority", "all"] = "all") -> Fault:
     return Fault(fault=name, target=Target(select=select, take=take), at_s=0.0)
 
@@ -216,7 +223,9 @@ _STEPS = (
 
 
 def tour(topology: Topology) -> list[Step]:
-    """The steps that this topology can show."""
+    """The steps that this topology can show. The tour explains Kubernetes, so a user's system has none."""
+    if topology.system is not None:
+        return []
     facts = _facts(topology)
     return [
         step._replace(text=step.text.format(**facts), look_for=step.look_for.format(**facts))

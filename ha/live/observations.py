@@ -9,15 +9,17 @@ from typing import TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from ha.check.summary import group_of
+from ha.check.summary import group_of, is_failed
 from ha.experiment.judge import fault_records
 from ha.history import (
     BackendChange,
     Event,
     FaultEvent,
+    LeaderClaim,
     LeaseChange,
     MemberSample,
     NodeCondition,
+    NodeReady,
     ObserverChange,
     Operation,
     PhaseEvent,
@@ -25,10 +27,11 @@ from ha.history import (
     ProcessRestart,
     ReadyChange,
 )
-from ha.history.result import FaultRecord, NodeRecord
+from ha.history.result import FaultRecord, NodeRecord, SystemRecord
 from ha.live.availability import Availability
 from ha.live.story import Entry, describe, describe_degradation, describe_fault, describe_outages, describe_pause
 from ha.report.lanes import holder_node
+from ha.report.leadership import NodeStatus, leaders_before, leaders_by_role, role_of, statuses
 from ha.report.observed import LOAD_BALANCER, halting_faults, hit_until_s
 
 HISTORY_S = 300.0
@@ -43,11 +46,12 @@ E = TypeVar("E", bound=Event)
 class Observations:
     """Receives the operations and events of a cluster, as `ha.experiment.recording.Listener`.
 
-    `is_sparse`: its clients send only a few requests per second.
+    `is_sparse`: its clients send only a few requests per second. `system`: None for Kubernetes.
     """
 
-    def __init__(self, nodes: Iterable[NodeRecord], *, is_sparse: bool) -> None:
+    def __init__(self, nodes: Iterable[NodeRecord], *, is_sparse: bool, system: SystemRecord | None = None) -> None:
         self.nodes = list(nodes)
+        self.system = system
         self.clients = Availability(is_sparse=is_sparse)
         self.entries: list[Entry] = []
         """What has happened, in order."""
@@ -58,13 +62,15 @@ class Observations:
         self.outstanding: Callable[[], Iterable[Operation]] = lambda: ()
         """The operations without a response."""
         self.leaders: dict[int, str | None] = {}
-        """The node of the etcd leader before each fault, by the number of the fault."""
+        """The node of the leader before each fault, by the number of the fault."""
         self.wiped: set[str] = set()
         """The nodes whose etcd member lost its data, and has not followed a leader since."""
         self.faults: list[FaultRecord] = []
         self.faults_in_force: list[FaultRecord] = []
         """Each without the processes that have been restarted."""
         self._is_sparse = is_sparse
+        self._leader_only: set[str] = set()
+        """The groups of operations that the followers of a user's system refuse."""
         self._last_answers: dict[str, MemberSample] = {}
         self._latest: dict[tuple[str, str], Event] = {}
         self._before: dict[tuple[str, str], Event] = {}
@@ -82,12 +88,32 @@ class Observations:
     # --- what happens
 
     def operation(self, operation: Operation) -> None:
+        if self._is_refusal(operation):
+            return
         self.clients.add(operation)
         fault = self._unwritten
         if fault is None or operation.completed_s is None or operation.invoked_s < fault.at_s + fault.took_s:
             return
         if operation.outcome == "ok" and group_of(operation) == "write":
             self._unwritten, self._pause = None, (fault.at_s, operation.completed_s)
+
+    def _is_refusal(self, operation: Operation) -> bool:
+        """Report whether a request failed because only the leader serves it. See `ha.check.refusals` for runs.
+
+        A follower shows this by failing while nothing is broken. Its next success disproves it.
+        """
+        group = group_of(operation)
+        if self.system is None or not (is_failed(operation) or group in self._leader_only):
+            return False
+        nodes = [node.name for node in self.nodes if node.role == self.system.client_role]
+        node, leaders = nodes[operation.client % len(nodes)], self.claims.get(self.system.client_role)
+        if not leaders or node in leaders:
+            return False
+        if not is_failed(operation):
+            self._leader_only.discard(group)
+        elif not self.faults_in_force and self.statuses.get(node, NodeStatus()).ready:
+            self._leader_only.add(group)
+        return group in self._leader_only
 
     def event(self, event: Event) -> None:
         if isinstance(event, PhaseEvent):
@@ -125,12 +151,13 @@ class Observations:
 
     def _fault(self, event: FaultEvent) -> Entry | None:
         if event.action == "inject" and event.attested:
-            if self.clients.groups and any(node.role != "worker" for node in self.nodes if node.name in event.nodes):
+            roles = {node.role for node in self.nodes if node.name in event.nodes}
+            if "write" in self.clients.groups and (self.system is not None or roles - {"worker"}):
                 self._unwritten = event
-            if event.fault == "wipe-disk":
+            if event.fault == "wipe-disk" and self.system is None:
                 self.wiped.update(event.nodes)
         leader = self.leaders.setdefault(event.index, self._leader_at(event.at_s))
-        return describe_fault(event, self.faults_in_force, leader=leader)
+        return describe_fault(event, self.faults_in_force, leader=leader, is_system=self.system is not None)
 
     def measure(self, now_s: float) -> None:
         """Measure the availability up to now, and forget what is too old."""
@@ -202,7 +229,7 @@ class Observations:
 
     def is_blind(self, subject: str) -> bool:
         """Report whether the observer cannot see a subject of `ObserverChange`."""
-        if subject == LOAD_BALANCER and self.is_halted(LOAD_BALANCER, LOAD_BALANCER):
+        if subject == LOAD_BALANCER and self.system is None and self.is_halted(LOAD_BALANCER, LOAD_BALANCER):
             return True
         return any(event.blind for event in self._current(ObserverChange) if event.subject == subject)
 
@@ -232,10 +259,26 @@ class Observations:
         return max(leads, key=lambda one: one.term or 0).node if leads else None
 
     def _leader_at(self, at_s: float) -> str | None:
-        """The node of the etcd leader at a time, for example before a fault that is known only now."""
+        """The node of the only leader at a time, for example before a fault that is known only now."""
+        if self.system is not None:
+            found = leaders_before(self.history(), self.faults, at_s)
+            found = [node for node in found if role_of(node) == self.system.leader_role]
+            return found[0] if len(found) == 1 else None
         samples = [one for one in self.history() if isinstance(one, MemberSample) and one.at_s <= at_s]
         leads = [one for one in samples if one.leader == one.member]
         return max(leads, key=lambda one: one.at_s).node if leads else None
+
+    @property
+    def statuses(self) -> dict[str, NodeStatus]:
+        """The nodes of a user's system that have been probed."""
+        latest = [nodes for _, nodes in statuses(self._latest.values(), self.faults_in_force)]
+        return latest[-1] if latest else {}
+
+    @property
+    def claims(self) -> dict[str, list[str]]:
+        """The nodes of a user's system that claim to lead, for each role that has a leader probe."""
+        leaders = leaders_by_role(self.statuses)
+        return {role: leaders.get(role, []) for role in sorted({one.role for one in self._current(LeaderClaim)})}
 
     @property
     def members(self) -> dict[str, MemberSample]:
@@ -289,6 +332,10 @@ def _subject(event: Event) -> tuple[str, str] | None:  # noqa: PLR0911  (a table
     match event:
         case MemberSample():
             return "member", event.member
+        case LeaderClaim():
+            return "claim", event.node
+        case NodeReady():
+            return "readiness", event.node
         case BackendChange():
             return "backend", event.backend
         case ReadyChange():

@@ -26,7 +26,7 @@ from ha.report.lanes import Lane, Span, lane_groups, span_of
 from ha.report.markup import Markup, asset, el, footer, script_safe
 from ha.report.markup import page as document
 from ha.report.observed import events_of
-from ha.report.text import GROUPS, VERDICTS, capitalized, load_balancer, seconds
+from ha.report.text import GROUPS, VERDICTS, capitalized, load_balancer, operations, seconds
 from ha.report.timeline import draw_group, draw_lane
 from ha.spec import Scenario
 
@@ -133,7 +133,7 @@ def _frames(
     windows += [window for found in run.result.degradation.values() for window in found.windows]
     edges_s = {at_s for window in windows for at_s in (window.start_s, window.end_s)}
     edges_s |= {violated_s} if violated_s is not None else set()
-    seen = Observations(run.result.nodes, is_sparse=False)
+    seen = Observations(run.result.nodes, is_sparse=False, system=run.result.system)
     program = load_balancer(run.result)
     events: list[Event] = events_of(run)[::-1]
     drawn, version = None, -1
@@ -145,7 +145,7 @@ def _frames(
         if seen.version == version and at_s not in edges_s:
             continue
         version = seen.version
-        seen.clients.groups = {name: _group(run.result, name, at_s) for name in GROUPS if name in run.result.operations}
+        seen.clients.groups = {name: _group(run.result, name, at_s) for name, _ in operations(run.result)}
         status = view.status(seen)
         if violated_s is not None and at_s >= violated_s:
             status = el("h1", finding(run), data_state="down")
@@ -205,8 +205,10 @@ def _violation_entries(run: Run) -> list[Entry]:
 
 
 def _panels(run: Run) -> dict[str, str]:
-    parts = [(node, component) for node in run.result.nodes for component in (None, *node.components, "Pods")]
-    return {f"{node.name}/{component or ''}": str(view.about(node, component)) for node, component in parts}
+    system = run.result.system
+    pods = ["Pods"] if system is None else []
+    parts = [(node, component) for node in run.result.nodes for component in (None, *node.components, *pods)]
+    return {f"{node.name}/{component or ''}": str(view.about(node, component, system)) for node, component in parts}
 
 
 # -- the page ----------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from ha.history.result import FaultRecord
 from ha.spec import Experiment, Fault, Scenario, Topology, Workload
 from ha.spec.faults import INSTANT
+from ha.spec.system_file import default_workloads
 from ha.spec.write import dump
 
 _LEAD_S = 2.0
@@ -35,7 +36,7 @@ def experiment(
 ) -> str | None:
     """A Scenario file with the same faults in the same order. None: there were none.
 
-    `faults`, and the etcd `leaders` before them, are by the index of their record. Faults without a victim are omitted.
+    `faults`, and the `leaders` before them, are by the index of their record. Faults without a victim are omitted.
     """
     hit = [record for record in records if record.nodes]
     if not hit:
@@ -45,7 +46,10 @@ def experiment(
     for record in hit:
         skipped_s += max(0.0, record.injected_s - end_s - _PAUSE_MAX_S)
         end_s = max(end_s, record.injected_s if record.fault in INSTANT else record.undone_s or now_s)
-        fault = _portable(faults[record.index], record, leaders, hit)
+        leader = "etcd-leader" if topology.system is None else "leader"
+        fault = _portable(
+            faults[record.index], record, leader if record.nodes == [leaders.get(record.index)] else None, hit
+        )
         schedule.append(_scheduled(fault, record, skipped_s, now_s))
     end_s = max(fault.at_s + (fault.for_s or 0.0) for fault in schedule) + _LEAD_S
     return dump(
@@ -54,10 +58,10 @@ def experiment(
             topology=topology,
             experiment=Experiment(
                 name="by-hand",
-                claim="No acknowledged write is lost.",
+                claim="No acknowledged write is lost." if topology.system is None else "The system keeps its promises.",
                 topologies=[topology.name],
                 duration_s=round(end_s, 1),
-                workloads=list(_API_CLIENTS if topology.count("control-plane") else _STORE_CLIENTS),
+                workloads=_clients(topology),
                 faults=schedule,
             ),
             world="real",
@@ -66,10 +70,14 @@ def experiment(
     )
 
 
-def _portable(
-    fault: Fault, record: FaultRecord, leaders: Mapping[int, str | None], others: Sequence[FaultRecord]
-) -> Fault:
-    """Hit the etcd leader if the fault did, because another member may lead the next time.
+def _clients(topology: Topology) -> list[Workload]:
+    if topology.system is not None:
+        return default_workloads(topology.system)
+    return list(_STORE_CLIENTS if topology.store_alone else _API_CLIENTS)
+
+
+def _portable(fault: Fault, record: FaultRecord, leader: str | None, others: Sequence[FaultRecord]) -> Fault:
+    """Use the target `leader`, which is set if the fault hit the leader: another node may lead the next time.
 
     A fault that overlaps with another one keeps its target. Otherwise both could hit the same node.
     """
@@ -80,8 +88,8 @@ def _portable(
     is_alone = all(
         other is record or end_s(other) <= record.injected_s or end_s(record) <= other.injected_s for other in others
     )
-    if is_alone and record.nodes == [leaders.get(record.index)]:
-        return replace(fault, target=replace(fault.target, select="etcd-leader"))
+    if is_alone and leader is not None:
+        return replace(fault, target=replace(fault.target, select=leader))
     return fault
 
 

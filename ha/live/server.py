@@ -3,6 +3,7 @@
     GET  /            the page
     GET  /events      server-sent events: all parts of the page, then those that changed
     GET  /state       the state as JSON, one line per change
+    GET  /probes      the readiness and the claims to lead of a user's system, probed now, for ``ha status``
     GET  /panel       about one node or component, with its log and metrics
     GET  /experiment  the manual faults as a file for ``ha run``
     GET  /report      what they caused, as a page
@@ -33,17 +34,19 @@ import trio
 from ha.cluster.ports import METRICS
 from ha.concurrency import background
 from ha.experiment.manual_faults import ManualFaults
+from ha.history.result import SystemRecord
 from ha.http import Client, HttpError, Log, Request, Response, Send, StreamingResponse, serve
 from ha.live import report, view
 from ha.live.observations import HISTORY_S, Observations
 from ha.live.saved import experiment
 from ha.live.snapshot import snapshot
-from ha.live.sources import observe
+from ha.live.sources import observe, probe
 from ha.report.markup import Markup
 from ha.report.text import in_force_until_s
 from ha.spec import Fault, Topology, rules
 from ha.spec.problems import Problems
 from ha.system import Running
+from ha.system.state import ProbedNode
 from ha.world import Address, Dialler, Host, Listener
 
 _RENDER_S = 0.5
@@ -69,7 +72,7 @@ async def serve_page(
     task_status: trio.TaskStatus[str],
 ) -> None:
     """Serve the page of a cluster that stays up. See `ha.experiment.keep`. Errors are in the log ``clients/up.log``."""
-    seen = Observations(running.supervisor.records(), is_sparse=True)
+    seen = Observations(running.supervisor.records(), is_sparse=True, system=SystemRecord.of(topology))
     faults.on_event = seen.event
     server = Server(
         topology,
@@ -80,7 +83,8 @@ async def serve_page(
         wall_clock=host.wall_clock,
         faults=faults,
         token=faults.token,
-        net=host.net,
+        net=host.net if topology.system is None else None,
+        probe=None if topology.system is None else partial(probe, host, running, topology.system, seen),
     )
     listener = await host.net.listen(PORT)
     task_status.started(f"http://{host.address}:{PORT}/#token={faults.token}")
@@ -117,6 +121,7 @@ class Server:
         faults: ManualFaults | None = None,
         token: str | None = None,
         net: Dialler | None = None,
+        probe: Callable[[], Awaitable[list[ProbedNode]]] | None = None,
     ) -> None:
         self._topology = topology
         self._seen = seen
@@ -127,6 +132,7 @@ class Server:
         self._faults = faults
         self._token = token
         self._net = net
+        self._probe = probe
         self._nursery: trio.Nursery
         self._pages = 0
         self._opened = trio.Event()
@@ -226,6 +232,8 @@ class Server:
                 return StreamingResponse(200, self._stream, "text/event-stream", {"cache-control": "no-store"})
             case "GET", "/state":
                 return StreamingResponse(200, self._stream_state, "application/jsonl", {"cache-control": "no-store"})
+            case "GET", "/probes" if self._probe is not None:
+                return Response(200, msgspec.json.encode(await self._probe()), "application/json")
             case "GET", "/panel":
                 return await self._panel(request)
             case "GET", "/experiment" | "/report" if self._faults is not None:
@@ -267,8 +275,9 @@ class Server:
         node = next((node for node in self._seen.nodes if node.name == query.get("node")), None)
         if node is None:
             return _text(404, "no such node")
+        is_system = self._topology.system is not None
         component = node.components[0] if node.role == "load-balancer" else query.get("component")
-        process = component if component in node.components else None
+        process = node.role if is_system else component if component in node.components else None
         log = _tail(self._logs / node.name / f"{process}.log") if process is not None else None
         metrics = None
         if self._net is not None and process is not None and process in METRICS:

@@ -11,6 +11,7 @@ from ha.live.availability import Group
 from ha.live.observations import Observations
 from ha.live.story import Entry, victim_name
 from ha.report.fault_text import victim_state
+from ha.report.leadership import NodeStatus, claims_text
 from ha.report.observed import LOAD_BALANCER
 from ha.report.progress import PHASES
 from ha.report.quorum import quorum_loss
@@ -44,6 +45,10 @@ class NodeState(msgspec.Struct, frozen=True, kw_only=True):
     """The components whose active instance runs here."""
     pods: int | None
     """Ready Pods of users. None: the node runs none, or they are unknown."""
+    role: str = ""
+    """Only in a user's system, like `leads`."""
+    leads: bool = False
+    """Whether it claims to lead."""
 
 
 class Clients(msgspec.Struct, frozen=True, kw_only=True):
@@ -97,7 +102,7 @@ def health(seen: Observations) -> Health:
     if degraded:
         name, window = max(degraded, key=lambda one: one[1].share)
         text = f"{degraded_requests(name, window)} for "
-        return Health("degraded", text, round(window.start_s, 3), f" while {hit}" if hit else "")
+        return Health("degraded", text, round(window.start_s, 3), (f" while {hit}" if hit else "") + _rivals(seen))
     if all(group.is_idle for group in groups.values()):
         return Health("waiting", PHASES.get(seen.phase, "Clients send no requests"))
     return _served(seen, hit)
@@ -106,7 +111,9 @@ def health(seen: Observations) -> Health:
 def _served(seen: Observations, hit: str) -> Health:
     """The health of a cluster that serves its clients. `hit`: see `_victims`."""
     if hit:
-        return Health("degraded", f"Clients are served while {hit}")
+        return Health("degraded", f"Clients are served while {hit}", reason=_rivals(seen))
+    if rivals := _rivals(seen):
+        return Health("degraded", "Clients are served", reason=rivals)
     broken = _broken(seen)
     if broken:
         return Health("degraded", f"Clients are served. Recovering: {enumeration(broken, 'and')}")
@@ -128,8 +135,20 @@ def _victims(seen: Observations) -> str:
     return enumeration(sorted(states), "and")
 
 
+def _rivals(seen: Observations) -> str:
+    """A sentence for each role in which several nodes claim to lead."""
+    return "".join(f". {claims_text(leaders)}" for leaders in seen.claims.values() if leaders[1:])
+
+
 def _reason(seen: Observations) -> str:
     """The second sentence, if the reason is known."""
+    if seen.system is None:
+        return _kubernetes_reason(seen)
+    is_leaderless = seen.claims.get(seen.system.leader_role or "") == []
+    return _rivals(seen) + (". No node claims to lead" if is_leaderless else "")
+
+
+def _kubernetes_reason(seen: Observations) -> str:
     if seen.is_halted(LOAD_BALANCER, LOAD_BALANCER):
         return ". The load balancer does not respond"
     members = seen.members
@@ -157,6 +176,8 @@ def _broken(seen: Observations) -> list[str]:
     broken |= {f"the API server on {node}" for node, ready in seen.api_servers.items() if not ready}
     broken |= {f"the API server on {node}" for node, up in seen.backends.items() if not up}
     broken |= {f"Node {node}" for node, ready in seen.conditions.items() if ready != "True"}
+    broken |= {node for node, status in seen.statuses.items() if status.ready is False}
+    broken |= {f"the leader of {role}" for role, leaders in seen.claims.items() if not leaders}
     return sorted(broken)
 
 
@@ -167,6 +188,10 @@ def _node(seen: Observations, node: NodeRecord) -> NodeState:
         states = ["degraded"]
     if not states and seen.conditions.get(node.name, "True") != "True":
         states = ["NotReady"]
+    status = seen.statuses.get(node.name, NodeStatus())
+    if not states and seen.system is not None and not status.ready:
+        states = ["unknown" if status.ready is None else "not ready"]
+    is_worker = seen.system is None and node.role == "worker"
     pods = [pod for pod in seen.pods if pod.node == node.name]
     return NodeState(
         name=node.name,
@@ -175,7 +200,9 @@ def _node(seen: Observations, node: NodeRecord) -> NodeState:
         etcd=_etcd(seen, node.name),
         api_server=api_server_state(seen, node.name),
         active=[component for component, active in seen.active.items() if active == node.name],
-        pods=sum(pod.ready for pod in pods) if (pods or node.role == "worker") and not seen.is_blind("api") else None,
+        pods=sum(pod.ready for pod in pods) if (pods or is_worker) and not seen.is_blind("api") else None,
+        role="" if seen.system is None else node.role,
+        leads=status.leads,
     )
 
 

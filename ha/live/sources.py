@@ -6,7 +6,7 @@ Right after a fault they send more, because a failover can be shorter than the p
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
 
@@ -15,11 +15,14 @@ import trio
 from ha.cluster.cluster import Cluster
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan
+from ha.concurrency import background
 from ha.experiment.manual_faults import ManualFaults
-from ha.history import Event, Operation
+from ha.history import Event, LeaderClaim, NodeReady, Operation
 from ha.live.observations import Observations
 from ha.spec import Topology, Workload
+from ha.spec.system import SystemSpec
 from ha.system import EventLog, Running
+from ha.system.state import ProbedNode
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
 from ha.world import Host
 
@@ -28,6 +31,7 @@ _POLL_SHARE = 0.4
 """Between these limits, the pause between polls is this share of the time since a fault was injected or undone."""
 _SYSTEM_POLL_S = 0.25
 """For a user's system, whose probes may each start a process."""
+_PROBE_LIMIT_S = 15.0
 _BURST_S, _BURST_FACTOR = 0.5, 5
 """After a fault was injected, clients multiply their rate for this time."""
 _API_CLIENTS = (
@@ -91,6 +95,44 @@ async def observe(
                 host.log("the cluster does not serve the clients of the live view", error=str(error))
 
 
+async def probe(host: Host, running: Running, system: SystemSpec, seen: Observations) -> list[ProbedNode]:
+    """Observe a user's system until every probe has a result."""
+    readiness: dict[str, NodeReady] = {}
+    claims: dict[str, bool | None] = {}
+    roles = system.node_roles
+    candidates = {node for node, role in roles.items() if system.roles[role].leader is not None}
+    is_complete = trio.Event()
+
+    def record(event: Event) -> None:
+        if isinstance(event, NodeReady):
+            readiness[event.node] = event
+        elif isinstance(event, LeaderClaim):
+            claims[event.node] = event.leads
+        if readiness.keys() == roles.keys() and claims.keys() >= candidates:
+            is_complete.set()
+
+    async with background(partial(running.observe, host, EventLog(record, trio.current_time), _SYSTEM_POLL_S)):
+        with trio.move_on_after(_PROBE_LIMIT_S):
+            await is_complete.wait()
+    return [
+        ProbedNode(
+            name=node,
+            role=role,
+            ready=readiness[node].ready if node in readiness else None,
+            reason=readiness[node].reason if node in readiness else "",
+            leads=claims.get(node),
+            faults=[fault.fault for fault in seen.faults_in_force if node in fault.nodes],
+        )
+        for node, role in roles.items()
+    ]
+
+
+def _light_clients(topology: Topology) -> Sequence[Workload]:
+    if topology.system is not None:
+        return [Workload(type=kind, clients=9, rate_per_s=8) for kind in topology.system.workload_types]
+    return _STORE_CLIENTS if topology.store_alone else _API_CLIENTS
+
+
 async def _run_clients(
     host: Host,
     running: Running,
@@ -107,13 +149,13 @@ async def _run_clients(
             seen.operation(operation)
 
     load = LoadGenerator(
-        _STORE_CLIENTS if topology.store_alone else _API_CLIENTS,
+        _light_clients(topology),
         running.driver,
         host=host,
         record=record,
         record_watch=lambda _: None,
         now_s=now_s,
-        timeout_s=topology.timings.client_timeout,
+        timeout_s=topology.timings.client_timeout if topology.system is None else topology.system.client.timeout_s,
     )
     await load.set_up()
     begin_s = now_s()

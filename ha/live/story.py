@@ -12,9 +12,11 @@ from ha.history import (
     BackendChange,
     Event,
     FaultEvent,
+    LeaderClaim,
     LeaseChange,
     MemberSample,
     NodeCondition,
+    NodeReady,
     ObserverChange,
     PodChange,
     ProcessRestart,
@@ -36,7 +38,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
 
-def describe(event: Event, before: Event | None) -> Entry | None:  # noqa: C901, PLR0911  (a table)
+def describe(event: Event, before: Event | None) -> Entry | None:  # noqa: C901, PLR0911, PLR0912  (a table)
     """What an observed change means. None: it needs no mention. `before`: the last event about the same thing."""
     match event:
         case ProcessRestart():
@@ -46,6 +48,10 @@ def describe(event: Event, before: Event | None) -> Entry | None:  # noqa: C901,
             return _observer(event, before)
         case MemberSample():
             return _member(event, before)
+        case LeaderClaim():
+            return _claim(event, before)
+        case NodeReady():
+            return _readiness(event, before)
         case BackendChange():
             if before is None or (isinstance(before, BackendChange) and before.up == event.up):
                 return None
@@ -95,11 +101,13 @@ def _ready(ready: bool) -> str:  # noqa: FBT001  (it is what the function transl
     return "ready" if ready else "not ready"
 
 
-def describe_fault(event: FaultEvent, in_force: Sequence[FaultRecord], *, leader: str | None) -> Entry | None:
+def describe_fault(
+    event: FaultEvent, in_force: Sequence[FaultRecord], *, leader: str | None, is_system: bool = False
+) -> Entry | None:
     """What the injection or the end of a fault means.
 
     None: the undo of a crash, which ends with its restart instead.
-    `leader`: the node of the etcd leader before this one.
+    `leader`: the node of the leader before this one: of etcd, or of a user's system.
     """
     victims = event.processes or event.nodes
     names = _names(victims) or event.target
@@ -107,6 +115,8 @@ def describe_fault(event: FaultEvent, in_force: Sequence[FaultRecord], *, leader
         return Entry(at_s=event.at_s, kind=_kind(event), text=f"{event.fault} {names}: {event.error}")
     if event.action == "inject":
         role = " (the etcd leader)" if victims in ([leader], [f"{leader}/etcd"]) else ""
+        if is_system:
+            role = " (the leader)" if event.nodes == [leader] else ""
         state = "killed" if is_crash(event) and event.fault == "kill" else victim_state(event.fault)
         return Entry(at_s=event.at_s, kind="fault", text=f"{names}{role} {_are(victims)} {state}")
     if is_crash(event):
@@ -155,6 +165,20 @@ def _member(event: MemberSample, before: Event | None) -> Entry | None:
         text = "responds again" if event.reachable else "does not respond"
         return _entry(event, f"The etcd member on {event.node} {text}", good=event.reachable)
     return None
+
+
+def _claim(event: LeaderClaim, before: Event | None) -> Entry | None:
+    if bool(event.leads) == (isinstance(before, LeaderClaim) and bool(before.leads)):
+        return None
+    text = {True: "claims to lead", False: "no longer claims to lead", None: "led, and does not respond"}[event.leads]
+    return _entry(event, f"{event.node} {text}", good=bool(event.leads))
+
+
+def _readiness(event: NodeReady, before: Event | None) -> Entry | None:
+    if not isinstance(before, NodeReady) or before.ready == event.ready:
+        return None
+    reason = f": {' '.join(event.reason.split())}" if event.reason and not event.ready else ""
+    return _entry(event, f"{event.node} is {_ready(event.ready)}{reason}", good=event.ready)
 
 
 def _observer(event: ObserverChange, before: Event | None) -> Entry | None:

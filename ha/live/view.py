@@ -11,9 +11,9 @@ from itertools import groupby
 import msgspec
 
 from ha.history import PodChange
-from ha.history.result import FaultRecord, NodeRecord
+from ha.history.result import FaultRecord, NodeRecord, SystemRecord
 from ha.live.availability import Group
-from ha.live.guide import explain, tour
+from ha.live.guide import Explanation, explain, explain_system, tour
 from ha.live.observations import HISTORY_S, Observations
 from ha.live.snapshot import api_server_state, health
 from ha.live.story import Entry
@@ -28,6 +28,7 @@ from ha.report.lanes import (
     outage_segment,
     segments,
 )
+from ha.report.leadership import NodeStatus, claims_text
 from ha.report.markup import Markup, asset, el, folded, fragment
 from ha.report.markup import page as document
 from ha.report.observed import HALTING
@@ -145,12 +146,18 @@ def components(seen: Observations, span: Span) -> Markup:
 def cluster(seen: Observations, balancer: str) -> Markup:
     """`balancer`: the program that balances the load."""
     looks = {node.name: _look(seen, node) for node in seen.nodes}
+    cuts = "".join(f"✕ {cut}. " for cut in _cuts(seen.cut_links, len(seen.nodes)))
+    note = f"{cuts}{_leaders(seen)}Select a part to see what it does."
+    return draw(seen.nodes, looks, balancer=balancer, summary=note, system=seen.system, width=720.0)
+
+
+def _leaders(seen: Observations) -> str:
+    if seen.system is not None:
+        return "".join(f"{_STAR} {role}: {claims_text(leaders)}. " for role, leaders in seen.claims.items())
     leader = f"{seen.leader} leads etcd" if seen.leader else "etcd has no leader"
     active = " and the active instance of each controller" if seen.active else ""
-    cuts = "".join(f"✕ {cut}. " for cut in _cuts(seen.cut_links, len(seen.nodes)))
     unknown = "The API does not respond, so Leases, Nodes and Pods are unknown. " if seen.is_blind("api") else ""
-    note = f"{cuts}{leader}. {unknown}{_STAR} marks the leader of etcd{active}. Select a part to see what it does."
-    return draw(seen.nodes, looks, balancer=balancer, summary=note, width=720.0)
+    return f"{leader}. {unknown}{_STAR} marks the leader of etcd{active}. "
 
 
 def _cuts(links: set[tuple[str, str]], nodes: int) -> Iterator[str]:
@@ -178,20 +185,36 @@ def _look(seen: Observations, node: NodeRecord) -> NodeLook:
     badges = list(dict.fromkeys(victim_state(fault.fault) for fault in whole))
     if seen.conditions.get(node.name, "True") != "True":
         badges.append("NotReady")
+    draw_chip = _chip if seen.system is None else _process_chip
     chips = [
-        _chip(seen, node, name, hit=hit.get(f"{node.name}/{name}", ""), is_off=is_off)
+        draw_chip(seen, node, name, hit=hit.get(f"{node.name}/{name}", ""), is_off=is_off)
         for name in in_order(node.components)
     ]
+    if seen.system is None:
+        chips += _pods(seen, node, is_off=is_off)
     is_cut = any("partition" in fault.fault for fault in whole) and any(node.name in link for link in seen.cut_links)
     state = "hit cut" if is_cut else "hit" if whole else ""
-    words = ", ".join([node.name, *(badges or ["degraded" if faults else "healthy"])])
+    is_unready = seen.statuses.get(node.name, NodeStatus()).ready is False
+    words = ", ".join([node.name, *(badges or ["degraded" if faults or is_unready else "healthy"])])
     return NodeLook(
-        chips=[*chips, *_pods(seen, node, is_off=is_off)],
+        chips=chips,
         badges=badges,
         state=f"{state} off" if is_off else state,
         action=words,
         is_cut=is_cut,
     )
+
+
+def _process_chip(seen: Observations, node: NodeRecord, name: str, *, hit: str, is_off: bool) -> Chip:
+    """The process of a node of a user's system."""
+    status = seen.statuses.get(node.name, NodeStatus())
+    label, look = (f"{name} {_STAR} leader", "leader") if status.leads else (name, "other")
+    if hit and not status.leads:
+        label = f"{name}: {hit}"
+    elif status.ready is False and not is_off:
+        label, look = f"{_STAR} leader, not ready" if status.leads else f"{name}: not ready", "unready"
+    state = "off" if is_off else "hit" if hit else ""
+    return Chip(name=name, label=label, look=look, state=state, action=f"{label} on {node.name}")
 
 
 def _chip(seen: Observations, node: NodeRecord, name: str, *, hit: str, is_off: bool) -> Chip:
@@ -288,24 +311,34 @@ def panel(
     controls: bool,
 ) -> Markup:
     """What a part does, how to break it, and how to see it in a terminal. `log`, `metrics`: None if it has none."""
-    command = explain(node, component, insecure=topology.insecure).command
+    command = _explain(node, component, seen.system, insecure=topology.insecure).command
+    status = seen.statuses.get(node.name, NodeStatus())
     return fragment(
-        about(node, component),
+        about(node, component, seen.system),
+        el("p", el("b", "Not ready: "), status.reason) if status.ready is False and status.reason else None,
         _controls(topology, seen, node, component) if controls and component in (None, *node.components) else None,
-        fragment(el("h3", "See it in a terminal"), el("pre", command)) if controls else None,
+        fragment(el("h3", "See it in a terminal"), el("pre", command)) if controls and command else None,
         folded("Log", el("pre", log or "(empty)", class_="log", tabindex="0")) if log is not None else None,
         folded("Metrics", el("pre", metrics, tabindex="0"), class_="metrics") if metrics is not None else None,
     )
 
 
-def about(node: NodeRecord, component: str | None) -> Markup:
+def _explain(
+    node: NodeRecord, component: str | None, system: SystemRecord | None, *, insecure: bool = False
+) -> Explanation:
+    return explain(node, component, insecure=insecure) if system is None else explain_system(node, system)
+
+
+def about(node: NodeRecord, component: str | None, system: SystemRecord | None = None) -> Markup:
     """Describe what a part does."""
-    found = explain(node, component)
-    title = node.name if component is None or node.role == "load-balancer" else f"{component} on {node.name}"
+    found = _explain(node, component, system)
+    is_whole = component is None or system is not None or node.role == "load-balancer"
+    title = node.name if is_whole else f"{component} on {node.name}"
+    link = el("a", "Documentation", href=found.link, target="_blank", rel="noopener") if found.link else None
     return fragment(
         el("button", "✕", class_="close", type="button", data_close="panel", aria_label="Close"),
         el("h2", title),
-        el("p", found.text, " ", el("a", "Documentation", href=found.link, target="_blank", rel="noopener")),
+        el("p", found.text, " ", link),
     )
 
 
@@ -315,10 +348,12 @@ def _controls(topology: Topology, seen: Observations, node: NodeRecord, componen
         undo = msgspec.json.encode({"node": node.name}).decode()
         return el("p", el("button", "Restore", type="button", data_undo=undo, class_="primary"), class_="buttons")
     part = component if component in node.components and node.role != "load-balancer" else None
+    if seen.system is not None:  # its one process is the node
+        part = None
     target = Target(select=node.name, component=part)  # type: ignore[arg-type]
     faults = {
         "Kill": Fault(fault="kill", target=target, at_s=0.0),
-        **({"Stop": Fault(fault="stop", target=target, at_s=0.0)} if part else {}),
+        **({"Stop": Fault(fault="stop", target=target, at_s=0.0)} if part or seen.system else {}),
         "Freeze": Fault(fault="pause", target=target, at_s=0.0),
         "Isolate": Fault(fault="partition", target=target, at_s=0.0),
         "Slow down": Fault(fault="delay", target=target, at_s=0.0, latency_s=_SLOW_S),

@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from ha.experiment.recording import Listener
 from ha.history import Event, Operation
-from ha.history.result import NodeRecord
+from ha.history.result import NodeRecord, SystemRecord
 from ha.live.observations import Observations
 from ha.live.server import PORT, Server
 from ha.spec import Scenario
-from ha.spec.targets import components
+from ha.spec.targets import Targets
 from ha.world import Listener as NetworkListener
 from ha.world.real.network import LoopbackNetwork
 
@@ -42,10 +42,10 @@ async def watch(
 
     topology = scenario.topology
     nodes = [
-        NodeRecord(name=name, role=role, address="", components=components(topology, role))
-        for name, role in topology.node_roles.items()
+        NodeRecord(name=name, role=node.role, address="", components=list(node.components))
+        for name, node in Targets.of(topology).nodes.items()
     ]
-    seen = Observations(nodes, is_sparse=False)
+    seen = Observations(nodes, is_sparse=False, system=SystemRecord.of(topology))
     server = Server(topology, seen, title=scenario.name, logs=directory / "logs", now_s=now_s, wall_clock=time)
     port, connections = await _listen()
     on_ready(f"http://{_ADDRESS}:{port}/")

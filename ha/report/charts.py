@@ -7,6 +7,7 @@ from math import inf
 
 import msgspec
 
+from ha.check.causes import measured_operations
 from ha.check.series import LatencySeries, availability_series, latency_series
 from ha.check.summary import split_by_group
 from ha.history import AVAILABILITY_ONLY, Operation, PhaseEvent
@@ -84,7 +85,7 @@ def _under_load(run: Run) -> Run:
     start_s, end_s = begun.get("faults", 0.0), begun.get("recovery", inf)
     operations = [
         operation
-        for operation in run.operations
+        for operation in measured_operations(run)
         if start_s <= operation.invoked_s < end_s and operation.type not in AVAILABILITY_ONLY
     ]
     return msgspec.structs.replace(run, operations=operations)

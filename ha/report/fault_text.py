@@ -9,6 +9,7 @@ from ha.check.causes import in_force, is_crash
 from ha.history import MemberSample
 from ha.history.result import FaultRecord, Run, Window
 from ha.report import text
+from ha.report.leadership import leaders_before, role_of
 from ha.spec.faults import INSTANT
 from ha.spec.vocabulary import CLIENTS
 
@@ -131,7 +132,21 @@ def _clause(run: Run, faults: Sequence[FaultRecord]) -> str:
     return f"{subject} {verb} {victim_state(first.fault)}{towards}"
 
 
+def _system_subject(run: Run, hit: Collection[str], fault: FaultRecord) -> str:
+    if len(hit) == 1:
+        (node,) = hit
+        return f"the leader {node}" if node in leaders_before(run.events, run.result.faults, fault.injected_s) else node
+    roles = set(map(role_of, hit))
+    if len(roles) > 1:
+        return f"{_number(len(hit))} nodes"
+    total = sum(node.role in roles for node in run.result.nodes)
+    share = "all" if len(hit) == total else f"{_number(len(hit))} of {_number(total)}"
+    return f"{share} {roles.pop()} nodes"
+
+
 def _subject(run: Run, hit: Collection[str], fault: FaultRecord) -> str:
+    if run.result.system is not None:
+        return _system_subject(run, hit, fault)
     component = fault.processes[0].rpartition("/")[2] if fault.processes else None
     members = {node.name for node in run.result.nodes if "etcd" in node.components}
     if len(hit) == 1:

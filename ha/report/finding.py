@@ -11,10 +11,10 @@ from math import inf
 from typing import NamedTuple, TypeAlias
 
 from ha.check.availability import FLOOR_S, PAUSE_S
-from ha.check.causes import causes, in_force
+from ha.check.causes import causes, in_force, measured_operations
 from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, split_by_group
-from ha.history import BackendChange, ComponentExit, MemberSample, NodeCondition, Operation
+from ha.history import BackendChange, ComponentExit, LeaderClaim, MemberSample, NodeCondition, NodeReady, Operation
 from ha.history.result import DegradedWindow, FaultRecord, Result, Run, Window
 from ha.report import text
 from ha.report.fault_text import describe
@@ -59,7 +59,7 @@ def finding(run: Run, incidents: _Incidents | None = None) -> str:
     if expected is not None:
         if result.verdict == "pass":
             return f"Bug confirmed: {_violation(result, expected)}"
-        return f"Expected bug not found in {result.engine}"
+        return f"Expected bug not found in {text.suspect(result)}"
     if result.verdict == "fail":
         return text.capitalized(_failure(run))
     return text.capitalized(_cost(run, _incidents(run) if incidents is None else incidents))
@@ -74,7 +74,7 @@ def partial_outage(run: Run) -> list[str]:
     if writes is None or writes.longest_s < _LONG_OUTAGE_S or not writes.windows:
         return []
     outage = max(writes.windows, key=lambda window: window.end_s - window.start_s)
-    sent = split_by_group(one for one in run.operations if outage.start_s <= one.invoked_s < outage.end_s)
+    sent = split_by_group(one for one in measured_operations(run) if outage.start_s <= one.invoked_s < outage.end_s)
     served = [group for group, found in sent.items() if found and _stayed_available(run.result, group, found, outage)]
     if not served or "write" in served:
         return []
@@ -223,7 +223,7 @@ def _unexplained(run: Run, incident: _Incident) -> str:
     return ", ".join(filter(None, (str(incident), when, _observed(run, incident.window))))
 
 
-def _observed(run: Run, window: Window) -> str:
+def _observed(run: Run, window: Window) -> str:  # noqa: PLR0911  (a table)
     """Return what the observer saw change during a window, if anything."""
     samples = [event for event in run.events if isinstance(event, MemberSample) and event.term]
     term = max((sample.term or 0 for sample in samples if sample.at_s < window.start_s), default=inf)
@@ -240,4 +240,8 @@ def _observed(run: Run, window: Window) -> str:
             return f"when the load balancer removed {event.backend}"
         if isinstance(event, NodeCondition) and event.ready != "True":
             return f"when {event.node} was marked NotReady"
+        if isinstance(event, LeaderClaim) and event.leads:
+            return f"when {event.node} became the leader"
+        if isinstance(event, NodeReady) and not event.ready:
+            return f"when {event.node} was not ready"
     return ""

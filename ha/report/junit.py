@@ -58,6 +58,9 @@ def _properties(suite: ET.Element, result: Result) -> None:
         "run_dir": result.run_dir,
         "repeat": result.repeat,
     }
+    if result.system is not None:
+        del values["timings"]
+        values["promises"] = " ".join(result.system.promises)
     if result.mutant is not None:
         values["mutant"] = result.mutant
     if result.trace_digest is not None:

@@ -20,6 +20,7 @@ from typing import Literal, NamedTuple, TypeAlias
 import msgspec
 
 from ha.check.availability import PAUSE_S
+from ha.check.causes import measured_operations
 from ha.check.pods import SHORT_LIVED
 from ha.check.recovery import blind_windows
 from ha.check.series import availability_series
@@ -27,6 +28,7 @@ from ha.check.summary import due_s, split_by_group
 from ha.history import (
     BackendChange,
     Event,
+    LeaderClaim,
     LeaseChange,
     MemberSample,
     NodeCondition,
@@ -36,6 +38,7 @@ from ha.history import (
     ReadyChange,
 )
 from ha.history.result import DegradedWindow, FaultRecord, Run, Window
+from ha.report.leadership import NodeStatus, claims_text, leaders_by_role, role_of, statuses
 from ha.report.observed import (
     LOAD_BALANCER,
     events_of,
@@ -47,7 +50,7 @@ from ha.report.observed import (
 from ha.report.text import GROUPS, degradation, degraded_share, fault_title, in_force_until_s, seconds
 
 State: TypeAlias = Literal["good", "leads", "part", "bad", "held", "fault", "unknown"]
-"""good: healthy · leads: leader of the Raft cluster · part: degraded · bad: down · held: holder of a Lease ·
+"""good: healthy · leads: a leader · part: degraded · bad: down · held: holder of a Lease ·
 fault: a fault in force · unknown: not observed."""
 
 _BUCKETS_S = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0, 3600.0)
@@ -195,10 +198,43 @@ def component_lanes(events: Iterable[Event], span: Span, faults: Sequence[FaultR
                 lane = _halted(lane, faults, node, name, down)
         return covered(lane, no_api, unknown("the API could not be watched"))
 
-    return [
+    return _system_lanes(in_order, span, faults) or [
         LaneGroup(heading, _lanes({name: corrected(heading, name, lane) for name, lane in lanes.items()}, span))
         for heading, lanes in changes.items()
     ]
+
+
+def _system_lanes(events: Sequence[Event], span: Span, faults: Sequence[FaultRecord]) -> list[LaneGroup]:
+    """The leader of each role of a user's system, and the state of each node. Empty for Kubernetes."""
+    roles: dict[str, list[Change]] = {event.role: [] for event in events if isinstance(event, LeaderClaim)}
+    nodes: dict[str, list[Change]] = {}
+    for at_s, found in statuses(events, faults):
+        leaders = leaders_by_role(found)
+        for role in roles.keys() & map(role_of, found):
+            roles[role].append(_leadership(at_s, leaders.get(role, [])))
+        for node, status in found.items():
+            nodes.setdefault(node, []).append(_node_state(at_s, node, status))
+    return [LaneGroup("Leader", _lanes(roles, span)), LaneGroup(_NODES, _lanes(nodes, span))] if nodes else []
+
+
+def _leadership(at_s: float, leaders: Sequence[str]) -> Change:
+    if len(leaders) == 1:
+        return Change(at_s, "held", leaders[0], claims_text(leaders))
+    if leaders:
+        return Change(at_s, "bad", f"{len(leaders)} leaders", claims_text(leaders))
+    return Change(at_s, "part", "no leader", claims_text(leaders))
+
+
+def _node_state(at_s: float, node: str, status: NodeStatus) -> Change:
+    if status.is_halted:
+        return Change(at_s, "bad", "down", f"{node} does not run")
+    if status.leads:
+        unready = ", not ready" if status.ready is False else ""
+        return Change(at_s, "leads", f"leader{unready}", f"{node} claims to lead{unready}")
+    if status.ready is None:
+        return unknown(f"{node} was not probed yet")._replace(at_s=at_s)
+    title = f"{node} is ready" if status.ready else f"{node} is not ready: {status.reason}"
+    return _up_or_down(at_s, "not ready", title, up=status.ready)
 
 
 def _halted(
@@ -269,7 +305,7 @@ def fault_lanes(faults: Sequence[FaultRecord], span: Span) -> list[Lane]:
 def _clients(run: Run, span: Span) -> list[Lane]:
     """Whether the operations of each group succeeded, with every degradation and outage on top."""
     lanes = []
-    for group, operations in split_by_group(run.operations).items():
+    for group, operations in split_by_group(measured_operations(run)).items():
         if operations:
             found, degraded = run.result.unavailability.get(group), run.result.degradation.get(group)
             idle = merged([*(found.unobserved if found else []), *_idle_windows(operations)])

@@ -14,7 +14,7 @@ from math import isfinite
 import msgspec
 from msgspec.structs import replace
 
-from ha.check.causes import is_crash
+from ha.check.causes import is_crash, measured_operations
 from ha.check.series import is_refused
 from ha.check.summary import split_by_group
 from ha.history.result import Checks, Degradation, FaultRecord, Result, Run, Unavailability
@@ -23,6 +23,7 @@ from ha.report.charts import Chart, charts, table
 from ha.report.counterexample import picture
 from ha.report.finding import finding, partial_outage, reactions
 from ha.report.lanes import span_of
+from ha.report.leadership import rival_clauses
 from ha.report.markup import (
     SIGN_CLASSES,
     Markup,
@@ -49,12 +50,13 @@ _FAULTS_SHOWN = 3
 _VIOLATIONS_LISTED = 100
 _RECOVERY = (
     "Time from the injection of the fault to the end of each phase. Writes are exact. Other phases are observed by "
-    "polling (every 25 ms by default) or a watch, so the first write can appear before the election that allowed it."
+    "polling or a watch, so the first write can appear before the election that allowed it."
 )
 _OUTCOMES = (
     "Refused: a correct answer, such as that to a compare-and-set that lost a race against another client. It is not a "
     "failure. Failed: not served, and certainly not applied. Unknown: no answer, so it may have been applied."
 )
+_FOLLOWERS = " Failures at followers that never serve such requests count neither as outages nor in the charts."
 _WATCHES = "The API server ends watches every few seconds by design. Clients resume them, as they do after a failure."
 _SIMULATED = (
     "This run was simulated: the components are the same as in a real run, but time, network, disks and processes are "
@@ -110,6 +112,7 @@ def _header(run: Run, replay: str | None) -> Markup:
         el("h1", finding(run)),
         el("p", f"During the outage, {'; '.join(clauses)}.") if (clauses := partial_outage(run)) else None,
         el("p", el("b", "Restarts: "), f"{'; '.join(exits)}.") if (exits := reactions(run)) else None,
+        [el("p", el("b", "Several leaders: "), f"{clause}.") for clause in rival_clauses(run)],
         el("p", el("b", "Claim: "), result.claim.strip(), class_="claim"),
         el("p", planted) if planted else None,
         el("p", el("a", "▶ Replay this run", href=replay)) if replay else None,
@@ -134,6 +137,10 @@ def _tiles(result: Result) -> Markup:
         ("Read latency", text.milliseconds(read.p50_ms if read else None), _p99(read.p99_ms if read else None)),
         _cost(result),
     ]
+    if result.system is not None:  # it has only the operations and checks of its promises
+        tiles = [
+            tile for tile in tiles if tile[1] != "—" or (tile[0] == "Lost writes" and text.counts_lost_writes(result))
+        ]
     cells = [el("div", el("dt", name), el("dd", value, el("small", small))) for name, value, small in tiles]
     return el("dl", cells, class_="tiles of-run")
 
@@ -168,7 +175,7 @@ def _is_longest_open(found: Unavailability) -> bool:
 def _lost_writes(result: Result) -> tuple[str, str]:
     write = result.operations.get("write")
     lost = result.checks.lost_writes
-    if write is None or lost is None:
+    if write is None or lost is None or not text.counts_lost_writes(result):
         return "—", "not checked"
     return text.count(lost), f"of {text.count(write.ok)} acknowledged"
 
@@ -246,14 +253,14 @@ def _recovery(result: Result) -> Markup:
     """A bar per phase and fault, in order of time. With many faults the worst of all comes first."""
     taken_s = [value for one in result.recoveries for value in one.phases_s.values() if value is not None]
     longest_s = max(filter(isfinite, taken_s), default=0.0) or 1.0
-    worst = _phase_bars(text.recovery_phases(result), longest_s)
+    worst = _phase_bars(result, longest_s)
     if len(result.recoveries) == 1:
         return worst
     titles = {fault.index: text.fault_title(fault) for fault in result.faults}
     each = [
         fragment(
             el("h3", f"Fault {one.fault}: {titles.get(one.fault, one.target)}"),
-            _phase_bars(text.recovery_phases(replace(result, recoveries=[one])), longest_s),
+            _phase_bars(replace(result, recoveries=[one]), longest_s),
         )
         for one in result.recoveries
     ]
@@ -262,20 +269,20 @@ def _recovery(result: Result) -> Markup:
     return fragment(el("h3", "Worst of all faults"), worst, folded(f"Each of the {len(each)} faults", each))
 
 
-def _phase_bars(rows: Sequence[text.PhaseRow], longest_s: float) -> Markup:
+def _phase_bars(result: Result, longest_s: float) -> Markup:
+    rows, names = text.recovery_phases(result), text.phase_names(is_system=result.system is not None)
     if not rows:
         return el("p", "No phase of recovery applies.", class_="note")
-    return el(
-        "div", [fragment(el("div", text.PHASES[row.phase]), _phase_bar(row, longest_s)) for row in rows], class_="bars"
-    )
+    bars = [fragment(el("div", names[row.phase]), _phase_bar(names[row.phase], row, longest_s)) for row in rows]
+    return el("div", bars, class_="bars")
 
 
-def _phase_bar(row: text.PhaseRow, longest_s: float) -> Markup:
+def _phase_bar(name: str, row: text.PhaseRow, longest_s: float) -> Markup:
     if row.taken_s is None or not isfinite(row.taken_s):
         return el("div", row.note or text.NOT_REACHED, class_="unknown")
     bar = el(
         "svg",
-        el("title", f"{text.PHASES[row.phase]}: {text.seconds(row.taken_s)}"),
+        el("title", f"{name}: {text.seconds(row.taken_s)}"),
         el("rect", x=0, y=0, width="100%", height=14, rx=3, class_="bar"),
         role="img",
         style=f"width:{max(0.4, row.taken_s / longest_s * 82):.2f}%",
@@ -304,7 +311,8 @@ def _operations(run: Run) -> Markup:
         rows.append([el("th", group, scope="row"), *figures])
     headings = ["", "ok", "refused", "failed", "unknown", "p50", "p99", "max"]
     headings += ["longest outage", "all outages", "longest degradation"]
-    return fragment(grid(headings, rows, figures_from=1), el("p", _OUTCOMES, class_="note"))
+    note = _OUTCOMES + (_FOLLOWERS if len(measured_operations(run)) < len(run.operations) else "")
+    return fragment(grid(headings, rows, figures_from=1), el("p", note, class_="note"))
 
 
 def _refusals(run: Run) -> Counter[str]:
@@ -314,9 +322,11 @@ def _refusals(run: Run) -> Counter[str]:
     """
     start_s = span_of(run).start_s
     since_start = sorted((one for one in run.operations if one.invoked_s >= start_s), key=lambda one: one.invoked_s)
+    measured = set(map(id, measured_operations(run)))
     groups, refused = split_by_group(since_start), Counter[str]()
     for group, counts in run.result.operations.items():
-        refused[group] = sum(map(is_refused, groups.get(group, [])[: counts.ok + counts.fail + counts.info]))
+        counted = groups.get(group, [])[: counts.ok + counts.fail + counts.info]
+        refused[group] = sum(is_refused(one) or (one.outcome == "fail" and id(one) not in measured) for one in counted)
     return refused
 
 
@@ -404,7 +414,6 @@ def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
 
 def _environment(result: Result) -> Markup:
     """The command, the machine, versions and timings."""
-    has_balancer = any(node.role == "load-balancer" for node in result.nodes)
     place = text.machine_facts(result.machine, result.versions)
     facts = [
         ("started", result.started),
@@ -412,22 +421,34 @@ def _environment(result: Result) -> Markup:
         ("ready in", text.seconds(result.ready_s)),
         ("world", result.world),
         *([("network", result.network)] if result.network else []),
-        *([("behaviour", result.behaviour)] if result.behaviour else []),
-        ("etcd", result.engine),
-        *([("load balancer", text.load_balancer(result))] if has_balancer else []),
+        *_programs(result),
         ("seed", str(result.seed)),
         ("load", text.arrivals(result.arrivals)),
     ]
     if result.wall_s is not None and result.trace_digest is not None:
         facts += [("real time", text.seconds(result.wall_s)), ("digest", result.trace_digest)]
     timings = ((name.replace("_", " "), text.seconds(value)) for name, value in result.timings_s.items())
+    tables: dict[str, Iterable[tuple[str, str]]] = {"Run": facts, "Machine and versions": place}
+    if result.system is None:
+        tables[f"Timings: {result.timings}"] = timings
     return fragment(
         el("pre", result.repeat),
         el("p", _SIMULATED, class_="note") if result.wall_s is not None else None,
         el("p", "Files: ", el("code", result.run_dir)),
-        fact_columns({"Run": facts, "Machine and versions": place, f"Timings: {result.timings}": timings}),
+        fact_columns(tables),
         _memory(result) if result.memory_bytes else None,
     )
+
+
+def _programs(result: Result) -> list[tuple[str, str]]:
+    if result.system is not None:
+        return [("client", result.system.client), ("promises", ", ".join(result.system.promises))]
+    has_balancer = any(node.role == "load-balancer" for node in result.nodes)
+    return [
+        *([("behaviour", result.behaviour)] if result.behaviour else []),
+        ("etcd", result.engine),
+        *([("load balancer", text.load_balancer(result))] if has_balancer else []),
+    ]
 
 
 def _memory(result: Result) -> Markup:

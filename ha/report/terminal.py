@@ -20,6 +20,7 @@ from ha.check.causes import in_force, is_crash
 from ha.history.result import Recovery, Result, Run, Unavailability
 from ha.report import anomalies, text
 from ha.report.finding import finding, findings, lost_nodes, partial_outage, reactions
+from ha.report.leadership import rival_clauses
 from ha.spec import PHASES
 
 LINES = 20
@@ -39,7 +40,7 @@ def summary(run: Run) -> Text:
     result, (headline, unexplained) = run.result, findings(run)
     head = [*_row("fault", _wrapped(_faults(result))), *_row("clients", _wrapped(_clients(result)))]
     head += _row("in outage", [Text(clause) for clause in partial_outage(run)])
-    head += _row("also", _wrapped([Text(clause) for clause in (*unexplained, *lost_nodes(run))]))
+    head += _row("also", _wrapped([Text(clause) for clause in (*unexplained, *lost_nodes(run), *rival_clauses(run))]))
     tail = [
         *_row("checks", _check_lines(result)),
         *_row("report", [Text(f"{_short_path(result.run_dir)}/report.html")]),
@@ -90,6 +91,7 @@ def _clients(result: Result) -> list[Text]:
     lines = []
     for group, counts in text.operations(result):
         lost = f", {text.lost_writes(result.checks.lost_writes)}" if group == "write" else ""
+        lost = lost if text.counts_lost_writes(result) else ""
         unknown = f", {text.count(counts.info)} unknown" if counts.info else ""
         outage = _outage(result.unavailability.get(group))
         lines.append(Text(f"{text.count(counts.ok)} {text.GROUPS[group]} succeeded{lost}{unknown}; {outage}"))
@@ -112,8 +114,9 @@ def _outage(found: Unavailability | None) -> str:
 
 
 def _recovery_lines(result: Result) -> list[Text]:
+    names = text.phase_names(is_system=result.system is not None)
     lines = [
-        Text(f"{text.seconds(row.taken_s):>8}  {text.PHASES[row.phase]}{row.note and ': '}{row.note}")
+        Text(f"{text.seconds(row.taken_s):>8}  {names[row.phase]}{row.note and ': '}{row.note}")
         for row in text.recovery_phases(result)
     ]
     count = len(result.recoveries)
@@ -223,7 +226,7 @@ def _recovery(result: Result) -> Table | None:
     for phase in PHASES:
         values = [_phase(phase, recoveries)] if combined else [_phase(phase, [one]) for one in recoveries]
         if any(value != text.seconds(None) for value in values):
-            table.add_row(text.PHASES[phase], *values)
+            table.add_row(text.phase_names(is_system=result.system is not None)[phase], *values)
     return table if table.row_count else None
 
 
@@ -255,7 +258,8 @@ def _environment(result: Result) -> Table:
     table.add_row(Text("ready in", style="dim"), Text(text.seconds(result.ready_s) + memory))
     if result.arrivals:
         table.add_row(Text("load", style="dim"), Text(text.arrivals(result.arrivals), overflow="fold"))
-    table.add_row(Text("timings", style="dim"), Text(f"{result.timings} · seed {result.seed} · {text.world(result)}"))
+    label, value = ("timings", result.timings) if result.system is None else ("client", result.system.client)
+    table.add_row(Text(label, style="dim"), Text(f"{value} · seed {result.seed} · {text.world(result)}"))
     if result.mutant is not None:
         table.add_row(Text("mutant", style="dim"), Text(f"{result.mutant} (a planted bug)", style="yellow"))
     if result.trace_digest is not None:

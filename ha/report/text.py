@@ -42,6 +42,8 @@ PHASES = {
     "pods_running_elsewhere": "Pods run on other nodes",
 }
 
+_SYSTEM_PHASES = PHASES | {"raft_election": "Another node claims to lead"}
+
 GROUPS: dict[str, str] = {
     "write": "writes",
     "read": "reads",
@@ -177,8 +179,9 @@ def percent(share: float) -> str:
 
 
 def operations(result: Result) -> list[tuple[str, OperationCounts]]:
-    """Each group with its counts, in the order of reports."""
-    return [(group, result.operations[group]) for group in GROUPS if group in result.operations]
+    """Each group with its counts, in the order of reports. A user's system may have no reads."""
+    found = [(group, result.operations[group]) for group in GROUPS if group in result.operations]
+    return [(group, one) for group, one in found if result.system is None or one.ok or one.fail or one.info]
 
 
 def arrivals(by_workload: Mapping[str, ArrivalCounts]) -> str:
@@ -211,6 +214,11 @@ class PhaseRow(NamedTuple):
     phase: str
     taken_s: float | None
     note: str = ""
+
+
+def phase_names(*, is_system: bool) -> Mapping[str, str]:
+    """Return the phases in words, for a user's system or for Kubernetes."""
+    return _SYSTEM_PHASES if is_system else PHASES
 
 
 def recovery_phases(result: Result) -> list[PhaseRow]:
@@ -280,9 +288,19 @@ def expected_violation(result: Result) -> list[Check]:
     """The violation that the experiment expects to find, if it expects one. It decides the verdict."""
     if result.expected_conviction is None:
         return []
-    expectation = f"Expected: {result.expected_conviction} finds a violation of {result.engine}"
+    expectation = f"Expected: {result.expected_conviction} finds a violation of {suspect(result)}"
     held = {"pass": True, "fail": False, "inconclusive": None}[result.verdict]
     return [Check(expectation, "found" if held else "not found", held)]
+
+
+def suspect(result: Result) -> str:
+    """The program in which an experiment may expect a bug."""
+    return result.engine if result.system is None else result.topology
+
+
+def counts_lost_writes(result: Result) -> bool:
+    """Report whether the run checks durability. Of a user's system, only its promises are checked."""
+    return result.system is None or "durable" in result.system.promises
 
 
 def lost_writes(found: int | None) -> str:
@@ -293,7 +311,9 @@ def lost_writes(found: int | None) -> str:
 
 
 def safety(result: Result) -> list[Check]:
-    """Linearizability and durability."""
+    """Linearizability and durability. Empty for a user's system, whose promises are claims."""
+    if result.system is not None:
+        return []
     found = result.checks
     linearizable = {True: "linearizable", False: "not linearizable", None: "undecided"}[found.linearizable]
     method = f" ({found.method})" if found.method else ""

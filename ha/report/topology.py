@@ -14,17 +14,19 @@ from functools import lru_cache
 
 import msgspec
 
-from ha.history.result import NodeRecord, Run
+from ha.history.result import NodeRecord, Run, SystemRecord
 from ha.report.fault_text import leader_node
+from ha.report.leadership import leaders_before
 from ha.report.markup import Markup, el, fragment
-from ha.report.text import load_balancer, plural
+from ha.report.text import enumeration, load_balancer, plural
 
 _HEAD, _CHIP = 46.0, 23.0
 _TITLE, _ARROW, _BOX, _LINE = 34.0, 34.0, 44.0, 15.0
+_NAME_LETTER, _CHIP_LETTER = 7.5, 5.0
+"""About the width of a letter."""
 _LINK = 20.0
 """The length of the line from a node to the network."""
 _COUNTED = {"control-plane": "control-plane node", "etcd": "etcd host", "load-balancer": "load balancer"}
-_ROLE_TITLES = {"control-plane": "Control plane", "etcd": "etcd hosts", "worker": "Workers"}
 
 
 class Chip(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,7 +73,8 @@ class _Drawing:
 
 def topology(run: Run) -> Markup:
     """The cluster of a run, and the nodes that its faults hit."""
-    return draw(run.result.nodes, _looks(run), balancer=load_balancer(run.result), summary=_summary(run))
+    result = run.result
+    return draw(result.nodes, _looks(run), balancer=load_balancer(result), summary=_summary(run), system=result.system)
 
 
 def draw(
@@ -80,12 +83,17 @@ def draw(
     *,
     balancer: str,
     summary: str,
+    system: SystemRecord | None = None,
     width: float = 960.0,
 ) -> Markup:
     """A figure with both drawings. `balancer`: the program that balances the load. `width`: of the wide drawing."""
-    wide, narrow = (
-        _draw(nodes, looks, _Drawing(*size), balancer, summary) for size in ((width, round(width / 190)), (360.0, 2))
-    )
+    drawings = _Drawing(width, round(width / 190)), _Drawing(360.0, 2)
+    for drawing in drawings:
+        if system is None:
+            _draw_kubernetes(drawing, _by_role(nodes), looks, balancer)
+        else:
+            _draw_system(drawing, _by_role(nodes), looks, system.client_role)
+    wide, narrow = (_picture(drawing, looks, summary) for drawing in drawings)
     return el(
         "figure",
         el("div", wide, class_="only-wide"),
@@ -95,10 +103,25 @@ def draw(
     )
 
 
+def _by_role(nodes: Iterable[NodeRecord]) -> dict[str, list[NodeRecord]]:
+    by_role: dict[str, list[NodeRecord]] = {}
+    for node in nodes:
+        by_role.setdefault(node.role, []).append(node)
+    return by_role
+
+
 def _summary(run: Run) -> str:
-    counts: dict[str, int] = {}
-    for node in run.result.nodes:
-        counts[node.role] = counts.get(node.role, 0) + 1
+    counts = {role: len(nodes) for role, nodes in _by_role(run.result.nodes).items()}
+    if (system := run.result.system) is None:
+        text = _kubernetes_summary(run, counts)
+    else:
+        text = enumeration([plural(n, f"{role} node") for role, n in counts.items()], "and") + "."
+        text += " ★ marks who claimed to lead before the first fault." if system.leader_role else ""
+    hit = sorted({node for fault in run.result.faults for node in fault.nodes})
+    return text + (f" Hit by faults: {', '.join(hit)}." if hit else "")
+
+
+def _kubernetes_summary(run: Run, counts: Mapping[str, int]) -> str:
     parts = ", ".join(plural(n, _COUNTED.get(role, role)) for role, n in counts.items())
     if "load-balancer" in counts:
         parts += f" ({load_balancer(run.result)})"
@@ -110,29 +133,40 @@ def _summary(run: Run) -> str:
         store = "stacked etcd: each API server uses the member on its own node"
     else:
         store = "one etcd member"
-    hit = sorted({node for fault in run.result.faults for node in fault.nodes})
-    return f"{parts}; {store}." + (f" Hit by faults: {', '.join(hit)}." if hit else "")
+    return f"{parts}; {store}."
 
 
-def _draw(
-    nodes: Sequence[NodeRecord], looks: Mapping[str, NodeLook], drawing: _Drawing, program: str, summary: str
-) -> Markup:
-    by_role: dict[str, list[NodeRecord]] = {}
-    for node in nodes:
-        by_role.setdefault(node.role, []).append(node)
+def _draw_system(
+    drawing: _Drawing, by_role: Mapping[str, list[NodeRecord]], looks: Mapping[str, NodeLook], client_role: str
+) -> None:
+    """Draw the clients, the role that they connect to, and then the other roles."""
+    _front(drawing, None, "", looks)
+    _arrow(drawing, "")
+    for role in sorted(by_role, key=lambda role: role != client_role):
+        _group(drawing, role, by_role[role], looks)
+        drawing.y += drawing.gap
+    drawing.y -= drawing.gap
+
+
+def _draw_kubernetes(
+    drawing: _Drawing, by_role: Mapping[str, list[NodeRecord]], looks: Mapping[str, NodeLook], program: str
+) -> None:
     front = _front(drawing, next(iter(by_role.get("load-balancer", [])), None), program, looks)
     if "control-plane" in by_role:
         _arrow(drawing, "")
-        _group(drawing, "control-plane", by_role["control-plane"], looks)
+        _group(drawing, "Control plane", by_role["control-plane"], looks)
     if "etcd" in by_role:
         connections = "every API server → every member" if drawing.columns > 2 else "to every member"
         _arrow(drawing, connections if "control-plane" in by_role else "")
-        _group(drawing, "etcd", by_role["etcd"], looks)
+        _group(drawing, "etcd hosts", by_role["etcd"], looks)
     if "worker" in by_role:
         drawing.y += drawing.gap
         top = drawing.y
-        _group(drawing, "worker", by_role["worker"], looks)
+        _group(drawing, "Workers", by_role["worker"], looks)
         _rail(drawing, front, top + _TITLE)
+
+
+def _picture(drawing: _Drawing, looks: Mapping[str, NodeLook], summary: str) -> Markup:
     height = drawing.y + 4
     return el(
         "svg",
@@ -183,7 +217,7 @@ def _box(x: float, y: float, width: float, height: float, title: str, *lines: st
     )
 
 
-def _group(drawing: _Drawing, role: str, nodes: list[NodeRecord], looks: Mapping[str, NodeLook]) -> None:
+def _group(drawing: _Drawing, title: str, nodes: list[NodeRecord], looks: Mapping[str, NodeLook]) -> None:
     """Draw the nodes of one role in a box."""
     right = 18.0
     inner = drawing.width - right - 2 * drawing.pad - 2
@@ -203,10 +237,8 @@ def _group(drawing: _Drawing, role: str, nodes: list[NodeRecord], looks: Mapping
             shapes += [_link(x + 18, y, is_cut=look.is_cut), _node(node, x, y, width, height, look)]
         y += height + drawing.gap
     y += drawing.pad - drawing.gap
-    frame = el(
-        "rect", x=1, y=drawing.y, width=drawing.width - right, height=y - drawing.y, rx=12, class_=f"t-group t-{role}"
-    )
-    drawing.add(frame, _text(1 + drawing.pad + 4, drawing.y + 22, _ROLE_TITLES.get(role, role), "t-title"), *shapes)
+    frame = el("rect", x=1, y=drawing.y, width=drawing.width - right, height=y - drawing.y, rx=12, class_="t-group")
+    drawing.add(frame, _text(1 + drawing.pad + 4, drawing.y + 22, title, "t-title"), *shapes)
     drawing.y = y
 
 
@@ -221,7 +253,7 @@ def _node(node: NodeRecord, x: float, y: float, width: float, height: float, loo
     chips = [_chip(chip, x + 8, y + _HEAD + i * _CHIP, width - 16, node.name) for i, chip in enumerate(look.chips)]
     head = fragment(
         el("rect", x=x, y=y, width=width, height=height, rx=8, class_="t-node"),
-        _text(x + 12, y + 19, node.name, "t-name"),
+        _text(x + 12, y + 19, _fitted(node.name, (width - 16) / _NAME_LETTER), "t-name"),
         _text(x + 12, y + 35, node.address, "t-small"),
     )
     badge = _badge(look.badges, x + width, y, room=width - 16) if look.badges else None
@@ -232,9 +264,15 @@ def _node(node: NodeRecord, x: float, y: float, width: float, height: float, loo
 def _chip(chip: Chip, x: float, y: float, width: float, node: str) -> Markup:
     shapes = fragment(
         el("rect", x=x, y=y, width=width, height=_CHIP - 4, rx=4, class_="t-chip"),
-        _text(x + (8 if width > 150 else 5), y + 13.5, chip.label, "t-chip-name"),
+        _text(x + (8 if width > 150 else 5), y + 13.5, _fitted(chip.label, width / _CHIP_LETTER), "t-chip-name"),
     )
     return _button(shapes, chip.action, f"c-{chip.look} {chip.state}".rstrip(), node=node, component=chip.name)
+
+
+def _fitted(label: str, letters: float) -> str:
+    """Shorten a long name in the middle: its end tells the nodes of a role apart."""
+    room = int(letters)
+    return label if len(label) <= room else f"{label[: (room - 1) // 2]}…{label[-(room // 2) :]}"
 
 
 def _button(shapes: Markup, action: str | None, look: str, *, node: str, component: str | None = None) -> Markup:
@@ -319,12 +357,12 @@ def chip_look(component: str) -> str:
 
 def _looks(run: Run) -> dict[str, NodeLook]:
     first_s = min((fault.injected_s for fault in run.result.faults), default=run.result.duration_s)
-    leader = leader_node(run, first_s)
-    return {node.name: _look(run, node, leads=node.name == leader) for node in run.result.nodes}
+    leaders = [leader_node(run, first_s), *leaders_before(run.events, run.result.faults, first_s)]
+    return {node.name: _look(run, node, leads=node.name in leaders) for node in run.result.nodes}
 
 
 def _look(run: Run, node: NodeRecord, *, leads: bool) -> NodeLook:
-    """The faults that hit a node, and whether its etcd member led before them."""
+    """The faults that hit a node, and whether it led before them."""
     faults = [fault for fault in run.result.faults if node.name in fault.nodes]
     hit = {
         process.removeprefix(f"{node.name}/")
@@ -332,12 +370,13 @@ def _look(run: Run, node: NodeRecord, *, leads: bool) -> NodeLook:
         for process in fault.processes
         if process.startswith(f"{node.name}/")
     }
+    leading = ("etcd" if run.result.system is None else node.role) if leads else None
     return NodeLook(
         chips=[
             Chip(
                 name=name,
-                label=f"{name} ★ leader" if name == "etcd" and leads else name,
-                look=chip_look(name),
+                label=f"{name} ★ leader" if name == leading else name,
+                look=chip_look(name) if run.result.system is None else "leader" if name == leading else "other",
                 state="hit" if name in hit else "",
             )
             for name in in_order(node.components)

@@ -36,3 +36,19 @@ class SystemState(msgspec.Struct, frozen=True, kw_only=True):
     def page_address(self) -> str:
         """The ``host:port`` of the live view."""
         return self.page.removeprefix("http://").partition("/")[0]
+
+
+class ProbedNode(msgspec.Struct, frozen=True, kw_only=True):
+    """What the probes of one node of a user's system return now."""
+
+    name: str
+    role: str
+    address: str = ""
+    ready: bool | None = None
+    """None: the probe did not end in time."""
+    reason: str = ""
+    """Why it is not ready."""
+    leads: bool | None = None
+    """Whether it claims to lead. None: its role has no leader, or it did not respond."""
+    faults: list[str] = []
+    """The faults that are in force on it."""

@@ -34,9 +34,9 @@ _FAULT_FIELDS = {
 
 
 def add_up(commands: Commands) -> None:
-    parser = commands.add_parser("up", help="start a cluster that keeps running, and write its kubeconfig")
+    parser = commands.add_parser("up", help="start a cluster or a system that keeps running, and print its addresses")
     parser.description = "Start the cluster of a topology and leave it running in the background."
-    parser.add_argument("file", help="a topology or scenario: a file or a catalogue name (see ha list)")
+    parser.add_argument("file", help="a topology, system or scenario: a file or a catalogue name (see ha list)")
     parser.add_argument("--name", help="the name of the cluster (default: that of the topology)")
     add_cluster_options(parser, default_timings="the topology's, but upstream if those are fast")
     add_real_options(parser)

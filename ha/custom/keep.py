@@ -1,0 +1,36 @@
+"""What ``ha up`` adds for the users of a System: the address of each node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from ha.spec.system import CLIENT_PORTS, SystemSpec
+from ha.system import Running
+from ha.system.state import SystemState
+from ha.world import Host
+from ha.world.real.network import actual_port
+
+
+async def describe(_running: Running, _host: Host, state: SystemState, _on_wait: Callable[[str], None]) -> SystemState:
+    """See `ha.experiment.keep.Describe`."""
+    system = state.shape.system
+    assert system is not None
+    ports = {role: _port(system, role) for role in system.roles}
+    addresses = {
+        node.name: node.address if (port := ports[node.role]) is None else f"{node.address}:{actual_port(port)}"
+        for node in state.nodes
+    }
+    return replace(state, addresses=addresses)
+
+
+def _port(system: SystemSpec, role: str) -> int | None:
+    """Return the port of the clients, or else that of a probe. None: the file names no port of this role."""
+    if role == system.client_role and (port := system.client.port or CLIENT_PORTS.get(system.client.type)):
+        return port
+    for probe in filter(None, (system.roles[role].ready, system.roles[role].leader)):
+        written = str(probe.tcp or probe.http).partition("/")[0]
+        if written.isdecimal():
+            return int(written)
+    return None
