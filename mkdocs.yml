@@ -34,6 +34,7 @@ nav:
       - Clients and promises: how-to/clients.md
       - Test your operator and your manifests: how-to/operators.md
       - Watch a cluster, and break it: how-to/live.md
+      - Keep your system running: how-to/keep-a-system.md
       - Use kubectl on a cluster: how-to/kubectl.md
       - Run commands in Pods: how-to/pods.md
       - Control access: how-to/access-control.md

@@ -6,12 +6,13 @@ one. Runs in the real world follow each other; simulations run in parallel.
 
 A comparison also measures the undisturbed cluster, simulates the loss of every pair of machines (`machine_pairs`), and
 computes how often machines that fail independently stop a topology (`reliability`). The simulations come first,
-so that an interrupted comparison lacks only rounds.
+so that an interrupted comparison lacks only rounds. Users' systems have neither simulations nor short rounds.
 """
 
 from __future__ import annotations
 
 import shutil
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
@@ -44,11 +45,13 @@ from ha.history.comparison import (
     Reliability,
     UndisturbedRun,
 )
-from ha.history.result import Result, Run, Window
-from ha.spec import ROLES, Expect, Experiment, Scenario, Topology, Workload, load
+from ha.history.result import Result, Run, SystemRecord, Window
+from ha.spec import Expect, Experiment, Scenario, Topology, Workload, load
 from ha.spec.comparison import ComparedFailure, Comparison, SettlingExperiment
 from ha.spec.override import override, scale_times
-from ha.system import NoLeaderSeenError, NotReadyError
+from ha.spec.system_file import default_workloads
+from ha.system import NoLeaderSeenError, NotReadyError, StartFailedError
+from ha.systems import system_of
 from ha.workload import NotSetUpError
 from ha.world.real.machine_load import sample_timers
 from ha.world.real.zygote.client import WorldLostError
@@ -123,7 +126,7 @@ def compare(
         directory,
         _Figures,
         identity={"comparison": spec, "code": environment.code_digest(), "machine": environment.machine()},
-        cases=[_FIRST_STEP, *(step.name for step in steps)],
+        cases=[*([] if spec.of_systems else [_FIRST_STEP]), *(step.name for step in steps)],
         rounds=1,  # the name of a step contains its rounds
         jobs=jobs,
         listener=listener,
@@ -158,7 +161,7 @@ def compare(
         other_runs=[run for figures in found for run in figures.other_runs],
         differences=list(_differences(rows, runs, [topology.name for topology in spec.shapes])),
         pairs=[pairs for figures in found for pairs in figures.pairs],
-        reliability=[_reliability(topology, group) for topology in spec.shapes for group in _GROUPS],
+        reliability=[_reliability(one, group) for one in spec.shapes if not one.system for group in _GROUPS],
         machine_down=_MACHINE_DOWN,
         repair_s=_REPAIR_S,
         world=spec.world,
@@ -247,12 +250,15 @@ def _scenarios(spec: Comparison, topologies: Sequence[Topology]) -> list[Scenari
 
 
 def _undisturbed_scenario(spec: Comparison, topology: Topology) -> Scenario:
+    workloads = _UNDISTURBED_LOAD
+    if topology.system is not None:
+        workloads = [msgspec.structs.replace(one, rate_per_s=None) for one in default_workloads(topology.system)]
     experiment = Experiment(
         name=_UNDISTURBED,
         claim="Nothing fails.",
         topologies=[topology.name],
         duration_s=_UNDISTURBED_S,
-        workloads=_UNDISTURBED_LOAD,
+        workloads=workloads,
         faults=[],
     )
     return Scenario(
@@ -275,6 +281,8 @@ def _run_real(
         try:
             with unwrapped_errors():
                 found = _run_short(step, directory) if step.is_short else _run_full(step, directory, keep, repeat)
+        except StartFailedError:
+            raise  # a mistake in the file, which every run would repeat
         except (NotReadyError, NotSetUpError, NoLeaderSeenError, WorldLostError, LeftoverError) as error:
             session.listener.note(f"no result: {error}")
             found = _without_result(step, str(error))
@@ -324,7 +332,8 @@ async def _run_watched(scenario: Scenario, seed: int, directory: Path, repeat: s
 
     async with background(partial(sample_timers, record)):
         start_s = trio.current_time()
-        run = await processes.run_scenario(KUBERNETES, scenario, seed=seed, directory=directory, repeat=repeat)
+        system = system_of(scenario.topology)
+        run = await processes.run_scenario(system, scenario, seed=seed, directory=directory, repeat=repeat)
     return run, stalls
 
 
@@ -348,7 +357,7 @@ def _simulate(step: _Step) -> _Figures:
 
 
 def _run_first_step(session: Session[_Figures], topologies: Sequence[Topology]) -> None:
-    if session.figures(_FIRST_STEP):
+    if topologies[0].system is not None or session.figures(_FIRST_STEP):
         return
     session.listener.step(session.done, session.total, _FIRST_STEP)
     with process_pool(session.jobs) as pool:
@@ -403,8 +412,9 @@ def _undisturbed(step: _Step, result: Result) -> UndisturbedRun:
 
 
 def _describe(topology: Topology, source: str) -> ComparedTopology:
-    machines: dict[str, int] = {role: topology.count(role) for role in ROLES if topology.count(role)}
-    return ComparedTopology(name=topology.name, source=source, etcd=topology.etcd.topology, machines=machines)
+    machines, system = dict(Counter(topology.node_roles.values())), SystemRecord.of(topology)
+    etcd = topology.etcd.topology if system is None else ""
+    return ComparedTopology(name=topology.name, source=source, etcd=etcd, machines=machines, system=system)
 
 
 def _row(spec: Comparison, failure: ComparedFailure) -> ComparedRow:

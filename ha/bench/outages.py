@@ -19,12 +19,12 @@ from typing import TypeVar
 import msgspec
 
 from ha.check.availability import requests_by_group, unavailability
-from ha.check.causes import in_force
+from ha.check.causes import in_force, measured_operations
 from ha.check.degradation import degradation
 from ha.check.redundancy import redundant_at_s
 from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.experiment.settling import have_writes_recovered, last_bad_s
-from ha.history import MemberSample, Operation, PhaseEvent
+from ha.history import LeaderClaim, MemberSample, Operation, PhaseEvent
 from ha.history.comparison import FailureRun, GroupOutage
 from ha.history.result import Degradation, DegradedWindow, FaultRecord, Run, Window
 from ha.spec import Fault, Scenario, Topology
@@ -50,6 +50,8 @@ def summarize(
         seed=result.seed,
         verdict=result.verdict,
         reason=result.reason,
+        violations=list(result.convicted_by),
+        lost_writes=result.checks.lost_writes,
         hit_leader=any(_hit_leader(run, fault) for fault in result.faults),
         recovery_s={phase: taken_s for phase, taken_s in result.recovery.items() if taken_s is not None},
         redundant_s=None if redundant_s is None else redundant_s - repaired_s,
@@ -59,7 +61,7 @@ def summarize(
     if not result.faults or not all(fault.attested for fault in result.faults):
         return figures
     start_s = next(one.at_s for one in run.events if isinstance(one, PhaseEvent) and one.phase == "faults")
-    operations = [one for one in run.operations if one.invoked_s >= start_s]
+    operations = [one for one in measured_operations(run) if one.invoked_s >= start_s]
     load = Window(start_s, _measured_until_s(scenario, result.faults, operations, start_s))
     operations = [one for one in operations if not _has_stalled(one, stalls, load.end_s)]
     stalled_s = _covered_s(Window(min(fault.injected_s for fault in result.faults), load.end_s), stalls)
@@ -89,6 +91,9 @@ def _has_stalled(operation: Operation, stalls: Sequence[Window], end_s: float) -
 
 
 def _hit_leader(run: Run, fault: FaultRecord) -> bool:
+    if run.result.system is not None:
+        claims = [one for one in run.events if isinstance(one, LeaderClaim) and one.at_s <= fault.injected_s]
+        return any({one.node: one.leads for one in claims if one.node in fault.nodes}.values())
     samples = [one for one in run.events if isinstance(one, MemberSample) and one.at_s <= fault.injected_s]
     return next((one.leader for one in reversed(samples) if one.leader), None) in fault.nodes
 

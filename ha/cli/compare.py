@@ -23,8 +23,11 @@ from ha.report import comparison
 from ha.report.progress import BenchmarkProgress
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
-from ha.spec.load import load_benchmark, load_topology
+from ha.spec.load import load_benchmark, load_scenario, load_topology
 from ha.spec.problems import Problems
+from ha.spec.system_comparison import QUICK_FAILURES, compare_systems
+from ha.spec.write import dump
+from ha.system import StartFailedError
 
 _BENCHMARK = "stacked-or-external"
 _QUICK_FAILURES = 4
@@ -33,17 +36,20 @@ _REAL_ROUNDS = 3
 
 
 def compare(arguments: argparse.Namespace) -> int:
-    spec = with_programs(_with_options(load_benchmark(_BENCHMARK), arguments))
+    spec = with_programs(_with_options(arguments))
     target = create_run_directory(arguments.out, f"compare-{'-'.join(shape.name for shape in spec.shapes)}"[:63])
-    copy_inputs(target, [resolve(_BENCHMARK), *(resolve(name) for name in arguments.topologies)])
+    copy_inputs(target, [resolve(name) for name in (*([] if spec.of_systems else [_BENCHMARK]), *arguments.topologies)])
     return run_comparison(spec, arguments, target, command(["compare", *_repeating_arguments(arguments)]))
 
 
-def _with_options(spec: object, arguments: argparse.Namespace) -> Comparison:
-    """The benchmark with the options of the command line. Raises SpecError."""
+def _with_options(arguments: argparse.Namespace) -> Comparison:
+    """The comparison that the command line asks for. Raises SpecError."""
+    spec, quick = load_benchmark(_BENCHMARK), _QUICK_FAILURES
     assert isinstance(spec, Comparison), f"{_BENCHMARK} is a comparison"
     world = arguments.world or spec.world
     shapes = {name: load_topology(name, world=world, **topology_options(arguments)) for name in arguments.topologies}
+    if all(shape.system is not None for shape in shapes.values()):
+        spec, quick = compare_systems({name: load_scenario(name).scenario for name in shapes}), QUICK_FAILURES
     is_real = any(shape.control_plane.engine == "kubernetes" for shape in shapes.values())
     changed = msgspec.structs.replace(
         spec,
@@ -51,7 +57,7 @@ def _with_options(spec: object, arguments: argparse.Namespace) -> Comparison:
         topologies=shapes,
         world=world,
         rounds=arguments.rounds or (1 if arguments.quick else _REAL_ROUNDS if is_real else spec.rounds),
-        failures=spec.failures[:_QUICK_FAILURES] if arguments.quick else spec.failures,
+        failures=spec.failures[:quick] if arguments.quick else spec.failures,
     )
     problems = Problems("")
 
@@ -70,6 +76,8 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
     from ha.bench.comparison import compare as measure  # noqa: PLC0415
     from ha.report import comparison_page, directory  # noqa: PLC0415
 
+    if spec.of_systems:
+        _write_scenarios(spec, target)
     try:
         result = measure(
             spec,
@@ -79,8 +87,9 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
             repeat=repeat,
             keep=directory.write,
         )
-    except CannotMeasureError as error:
-        raise CommandError(f"{error}\n    logs: {target}", errors.INCONCLUSIVE) from error
+    except (CannotMeasureError, StartFailedError) as error:
+        code = errors.BAD_INPUT if isinstance(error, StartFailedError) else errors.INCONCLUSIVE
+        raise CommandError(f"{error}\n    logs: {target}", code) from error
     comparison_page.write(result, target)
     if arguments.json:
         show_json(result)
@@ -92,6 +101,17 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
         print("ha: interrupted; repeat the command to continue from here", file=sys.stderr)
         return errors.INTERRUPTED
     return errors.FAILED if any(run.verdict == "fail" for run in result.runs) else errors.OK
+
+
+def _write_scenarios(spec: Comparison, target: Path) -> None:
+    """Write a file for each cell of the table, so that ``ha run`` can repeat it."""
+    for topology in spec.shapes:
+        for failure in spec.failures:
+            if spec.obstacle(topology, failure) is None:
+                scenario = spec.scenario(topology, failure)
+                file = target / comparison.scenario_file(topology.name, scenario.experiment.name)
+                file.parent.mkdir(parents=True, exist_ok=True)
+                file.write_text(dump(scenario, comment=f"{failure.title}. Repeat it with: ha run FILE"), "utf-8")
 
 
 def _repeating_arguments(arguments: argparse.Namespace) -> list[str]:

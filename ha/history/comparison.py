@@ -9,7 +9,7 @@ from typing import Literal
 
 import msgspec
 
-from ha.history.result import DegradedWindow, Machine, Verdict, Window
+from ha.history.result import DegradedWindow, Machine, SystemRecord, Verdict, Window
 
 
 class GroupOutage(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,10 +62,14 @@ class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
     A short round runs no checker, so it is inconclusive. It has `outages` if its faults took effect.
     """
     reason: str
+    violations: list[str] = []
+    """The checkers that found one."""
+    lost_writes: int | None = None
+    """See `Checks.lost_writes`. None also in a short round."""
     machines: list[str] = []
     """The machines that were hit."""
     hit_leader: bool = False
-    """Whether one of them ran the etcd leader."""
+    """Whether one of them ran the leader: of etcd, or of a user's system."""
     faults: list[Window] = []
     outages: dict[str, GroupOutage] = {}
     """By operation group. Empty without a result."""
@@ -102,9 +106,10 @@ class ComparedTopology(msgspec.Struct, frozen=True, kw_only=True):
     source: str = ""
     """The name or the path that was given."""
     etcd: str
-    """stacked or external."""
+    """stacked or external. Empty for a user's system."""
     machines: dict[str, int]
     """The number of machines by role."""
+    system: SystemRecord | None = None
 
     @property
     def control_machines(self) -> int:
@@ -201,3 +206,8 @@ class ComparisonResult(msgspec.Struct, frozen=True, kw_only=True):
     """The command that repeats it."""
     interrupted: bool = False
     """Ctrl-C ended it. It has the runs that were finished."""
+
+    @property
+    def of_systems(self) -> bool:
+        """Whether it compares users' systems. Then the fields about Kubernetes and its timings do not apply."""
+        return any(topology.system is not None for topology in self.topologies)

@@ -14,6 +14,7 @@ from rich.text import Text
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
 from ha.report.comparison_cells import Cell, cell, runs
+from ha.report.comparison_promises import conclusions, kept
 from ha.report.comparison_yearly import yearly, years
 from ha.report.terminal import plain_table
 
@@ -27,6 +28,11 @@ _CLEARLY_LONGER = 2
 def report_file(run: FailureRun) -> str:
     """The report of a run, relative to the page. Empty for simulations."""
     return f"{run.directory}/{REPORT}" if run.directory else ""
+
+
+def scenario_file(topology: str, experiment: str) -> str:
+    """The file that repeats one failure on a user's system, relative to the page."""
+    return f"scenarios/{topology}/{experiment}.yaml"
 
 
 def timings_note(result: ComparisonResult) -> str:
@@ -43,6 +49,8 @@ def machines(topology: ComparedTopology) -> str:
 def problems(result: ComparisonResult) -> list[str]:
     """Describe each run that violated an invariant, and count the inconclusive ones."""
     lines = [f"✗ {run.experiment} on {run.topology}: {run.reason}" for run in result.runs if run.verdict == "fail"]
+    if result.of_systems:  # their violations are in the table
+        lines = []
     reasons = [run.reason for run in result.runs if run.verdict == "inconclusive" and not _is_unchecked(run)]
     if reasons:
         lines.append(f"? Inconclusive: {len(reasons)} of {len(result.runs)} runs. The first reason: {reasons[0]}")
@@ -67,7 +75,12 @@ def model_note(result: ComparisonResult) -> str:
 
 
 def advice(result: ComparisonResult) -> list[str]:
-    """Which of two topologies to choose by default, and when to choose the other. Empty unless there are two."""
+    """Which of two topologies to choose by default, and when to choose the other. Empty unless there are two.
+
+    For users' systems: whether each kept its promises.
+    """
+    if result.of_systems:
+        return conclusions(result)
     if len(result.topologies) != 2 or result.interrupted:
         return []
     small, large = sorted(result.topologies, key=lambda one: one.control_machines)
@@ -133,7 +146,7 @@ def render(result: ComparisonResult) -> RenderableType:
         Text(model_note(result)),
         Text("\n".join(problems(result)), style="yellow"),
         Text("\n".join(advice(result)), style="bold"),
-        Text(yearly(result)),
+        Text("" if result.of_systems else yearly(result)),
     ]
     return Group(*(Padding(part, (0, 0, 1, 0)) for part in parts if part))
 
@@ -148,6 +161,8 @@ def measured(result: ComparisonResult) -> str:
     counts = Counter((run.topology, run.experiment) for run in result.runs)
     limit = "up to " if min(counts.values(), default=0) < result.rounds else ""
     rounds = f"median of {limit}{result.rounds} rounds" if result.rounds > 1 else "one round"
+    if result.of_systems:
+        return rounds
     store = f"etcd {result.versions['etcd']}" if "etcd" in result.versions else "embedded store"
     world = "simulated, " if result.world == "sim" else ""
     control_plane = f"Kubernetes {result.versions['kubernetes']}, " if is_real(result) else ""
@@ -164,4 +179,5 @@ def _table(result: ComparisonResult) -> Table:
 def _words(result: ComparisonResult, row: ComparedRow, topology: str) -> str:
     if topology in row.obstacles:
         return "not possible"
-    return "\n".join(cell(result, row, topology).brief)
+    promises = kept(runs(result, topology, row.experiments[topology])) if result.of_systems else ""
+    return "\n".join(filter(None, [promises, *cell(result, row, topology).brief]))

@@ -13,6 +13,7 @@ from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResul
 from ha.report import text
 from ha.report.comparison import machines, model_note, report_file, timings_note
 from ha.report.comparison_cells import Cell, cell, runs
+from ha.report.comparison_promises import kept
 from ha.report.comparison_timelines import anchor
 from ha.report.markup import Markup, el, fragment, scrolling
 from ha.report.strips import dot_strip
@@ -51,6 +52,8 @@ def matrix(result: ComparisonResult) -> Markup:
 
 def _hosts(topology: ComparedTopology) -> str:
     """``6 machines for the control plane, 3 only for etcd``."""
+    if topology.system is not None:
+        return ", ".join(text.plural(n, f"{role} node") for role, n in topology.machines.items())
     etcd = "each with etcd" if topology.etcd == "stacked" else f"{topology.machines.get('etcd', 0)} only for etcd"
     return f"{machines(topology)} for the control plane, {etcd}"
 
@@ -72,14 +75,16 @@ def _cost(result: ComparisonResult, row: ComparedRow, topology: ComparedTopology
     has_outage = found.survives and first != found.degradation
     spread = found.spread if has_outage and found.spread not in others else ""
     details = [spread, text.plural(len(found.outages), "round")]
+    is_violated = result.of_systems and any(run.verdict == "fail" for run in own)
     return el(
         "td",
         el("span", [_report_link(run) for run in own if run.directory], class_="reports"),
+        el("div", el("b", kept(own))) if result.of_systems else None,
         el("a", el("b", first), href=f"#{anchor(result, row)}"),
         dot_strip(str(found), found.lengths_s, scale_s) if has_outage else None,
         [el("small", words, class_="degraded") for words in others],
         el("small", " · ".join(filter(None, [*details, _machines_hit(own, topology)]))),
-        class_=_look(found),
+        class_="c-down" if is_violated else _look(found),
     )
 
 
@@ -87,13 +92,15 @@ def _machines_hit(found: Sequence[FailureRun], topology: ComparedTopology) -> st
     """``2 control planes · hit the etcd leader``: the machines by role, since each round may hit others."""
     hit = next((run.machines for run in found if run.machines), [])
     led = sum(run.hit_leader for run in found)
-    leader = " · hit the etcd leader" if led else ""
+    leader = f" · hit the {'leader' if topology.system else 'etcd leader'}" if led else ""
     if 0 < led < len(found):
         leader += f" in {led} of {len(found)} rounds"
     if len(hit) == sum(topology.machines.values()) > 1:
         return "every machine of the cluster"
     roles = [name.rstrip("0123456789").rstrip("-") for name in hit]
     nouns = {role: "etcd machine" if role == "etcd" else role.replace("-", " ") for role in roles}
+    if topology.system is not None:
+        nouns = {role: f"{role} node" for role in roles}
     return ", ".join(text.plural(roles.count(role), noun) for role, noun in nouns.items()) + leader
 
 

@@ -35,6 +35,7 @@ from ha.report.comparison import (
     measured,
     problems,
     report_file,
+    scenario_file,
     timings_note,
 )
 from ha.report.comparison_cells import Cell, runs
@@ -130,9 +131,11 @@ def _body(result: ComparisonResult) -> Markup:
         section("Which machines you can lose", _PAIRS, el("div", *map(_pairs, result.pairs), class_="columns"))
         if result.pairs
         else None,
-        section("Failed writes in a year", f"{yearly(result)} {assumptions(result)}", _reliability(result)),
+        section("Failed writes in a year", f"{yearly(result)} {assumptions(result)}", _reliability(result))
+        if result.reliability
+        else None,
         section("Cost without a failure", None, _undisturbed(result)),
-        section("Questions that these runs answer", None, _statements(result)),
+        None if result.of_systems else section("Questions that these runs answer", None, _statements(result)),
         section("Limits", None, _limits(result), _environment(result)),
         section("Repeat it", None, _commands(result)),
     )
@@ -237,6 +240,8 @@ _UNDISTURBED: dict[str, tuple[Callable[[UndisturbedRun], float | None], Callable
 
 def _undisturbed(result: ComparisonResult) -> Markup:
     rows = [("Machines of the control plane", [str(topology.control_machines) for topology in result.topologies])]
+    if result.of_systems:
+        rows = [("Nodes", [str(sum(topology.machines.values())) for topology in result.topologies])]
     if not result.undisturbed:
         note = "Latency, throughput and memory are measured in the real world only."
         return fragment(_side_by_side(result, rows), el("p", note, class_="note"))
@@ -301,9 +306,12 @@ _REAL_LIMITS = (
 def _limits(result: ComparisonResult) -> Markup:
     limits = [
         "All machines share one computer: its processor, kernel and disk.",
-        f"Timings: {result.timings}.{timings_note(result)}",
-        *(_REAL_LIMITS if is_real(result) else _EMBEDDED_LIMITS),
     ]
+    if result.of_systems:
+        limits.append("An outage that lasts as long as its fault is a lower bound: the failover may need more time.")
+    else:
+        limits.append(f"Timings: {result.timings}.{timings_note(result)}")
+        limits += _REAL_LIMITS if is_real(result) else _EMBEDDED_LIMITS
     if stalled_s := sum(run.stalled_s for run in result.runs):
         limits.append(
             f"The computer stalled for {text.seconds(stalled_s)} in all. Requests that it held up are left out."
@@ -319,23 +327,28 @@ def _limits(result: ComparisonResult) -> Markup:
 
 
 def _environment(result: ComparisonResult) -> Markup:
+    programs = [
+        ("control plane", result.control_plane),
+        ("etcd", result.engine),
+        ("load balancer", result.load_balancer),
+        ("behaviour", result.behaviour),
+    ]
     facts = [
         ("started", result.started),
         ("duration", text.long_time(result.duration_s)),
         ("rounds", str(result.rounds)),
         ("world", result.world),
-        ("control plane", result.control_plane),
-        ("etcd", result.engine),
-        ("load balancer", result.load_balancer),
-        ("behaviour", result.behaviour),
+        *([] if result.of_systems else programs),
         ("commit", result.commit or "unknown"),
     ]
     timings = ((name.replace("_", " "), text.seconds(value)) for name, value in result.timings_s.items())
     place = text.machine_facts(result.machine, result.versions)
-    tables = {"Comparison": facts, "Machine and versions": place, f"Timings: {result.timings}": list(timings)}
+    tables = {"Comparison": facts, "Machine and versions": place}
+    if not result.of_systems:
+        tables[f"Timings: {result.timings}"] = list(timings)
     return fragment(
         el("p", "Data: ", el("a", RESULT, href=RESULT), ", ", el("a", TABLE, href=TABLE)),
-        folded("Machine, versions and timings", fact_columns(tables)),
+        folded("Machine and versions" if result.of_systems else "Machine, versions and timings", fact_columns(tables)),
     )
 
 
@@ -366,6 +379,9 @@ def _command(result: ComparisonResult, row: ComparedRow, topology: ComparedTopol
     """``ha run …``, with the program as in the command of the comparison."""
     words = shlex.split(result.repeat)
     program = words[: words.index("ha") + 1] if "ha" in words else ["ha"]
+    if result.of_systems:
+        file = scenario_file(topology.name, row.experiments[topology.name])
+        return shlex.join([*program, "run", f"{result.run_dir}/{file}"])
     options = {
         "--chaos": row.experiments[topology.name],
         "--engine": result.engine,

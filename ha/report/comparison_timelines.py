@@ -129,7 +129,9 @@ def _topology(
     groups: Sequence[str],
     span: Span,
 ) -> Markup:
-    heading = el("div", el("h3", topology.name), el("span", _machines_hit(found), class_="muted"), class_="lane")
+    is_system = topology.system is not None
+    hit = _machines_hit(found, "the leader" if is_system else "the etcd leader")
+    heading = el("div", el("h3", topology.name), el("span", hit, class_="muted"), class_="lane")
     if topology.name in row.obstacles:
         return el("div", heading, el("p", f"Not possible: {row.obstacles[topology.name]}"), class_="lane-group")
     lanes = [
@@ -137,7 +139,7 @@ def _topology(
         for group in groups
     ]
     marks = [
-        moments(text.PHASES[phase], taken_s, span.end_s)
+        moments(text.phase_names(is_system=is_system)[phase], taken_s, span.end_s)
         for phase in _PHASES
         if (taken_s := [run.recovery_s[phase] for run in found if phase in run.recovery_s])
     ]
@@ -160,10 +162,10 @@ def _longest(found: Cell) -> str:
     return text.seconds(found.median_s) if found.outages and found.median_s else found.summary
 
 
-def _machines_hit(found: Sequence[FailureRun]) -> str:
+def _machines_hit(found: Sequence[FailureRun], leader: str) -> str:
     """``hit control-plane-2 (with the etcd leader)``, with the number of rounds if they differ."""
     hit = Counter(
-        ", ".join(run.machines) + (" (with the etcd leader)" if run.hit_leader else "") for run in found if run.machines
+        ", ".join(run.machines) + (f" (with {leader})" if run.hit_leader else "") for run in found if run.machines
     )
     if len(hit) > 1:
         return "hit " + "; ".join(f"{names} in {text.plural(n, 'round')}" for names, n in hit.items())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from math import inf
 from typing import Annotated, ClassVar, Literal
 
 import msgspec
@@ -98,7 +99,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Meta(
             min_length=1,
             description="The clients of every run, with rates for fast timings. With upstream timings the rates "
-            "are a fifth. Simulations with fast timings halve them.",
+            "are a fifth. Simulations with fast timings halve them. A System gets those of its promises, as written.",
         ),
     ]
     pace: Annotated[
@@ -168,6 +169,20 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     def scenario(self, shape: Topology, failure: ComparedFailure) -> Scenario:
         """Return the scenario that injects a failure into one of the `shapes`."""
         experiment = self.experiments[failure.experiment_on(shape)]
+        if shape.system is not None:
+            workloads = [one for one in self.workloads if one.type in shape.system.workload_types]
+            paced = _paced(fit_timings(experiment, shape), self.pace, 0.0)
+            compared = msgspec.structs.replace(paced, workloads=workloads, expect=Expect(), liveness=None)
+        else:
+            compared = self._on_kubernetes(experiment, shape)
+        return Scenario(
+            name=f"{experiment.name}-on-{shape.name}"[:63].rstrip("-"),
+            topology=shape,
+            experiment=compared,
+            world=self.world,
+        )
+
+    def _on_kubernetes(self, experiment: Experiment, shape: Topology) -> Experiment:
         slower = time_factor("fast", nearest_preset(shape.timings))
         rate_factor = _RATE_FACTORS[nearest_preset(shape.timings)]
         if self.world == "sim":
@@ -183,19 +198,17 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             expect=Expect(),
             liveness=None,
         )
-        if settles:
-            compared = _settling(compared, shape)
-        return Scenario(
-            name=f"{experiment.name}-on-{shape.name}"[:63].rstrip("-"),
-            topology=shape,
-            experiment=compared,
-            world=self.world,
-        )
+        return _settling(compared, shape) if settles else compared
+
+    @property
+    def of_systems(self) -> bool:
+        """Whether it compares users' systems. Their faults last as written, and all their rounds are full."""
+        return any(shape.system is not None for shape in self.shapes)
 
     @property
     def first_short_round(self) -> int:
         """The index of the first short round, or `rounds` if there is none. A real control plane has none."""
-        if any(shape.control_plane.engine == "kubernetes" for shape in self.shapes):
+        if self.of_systems or any(shape.control_plane.engine == "kubernetes" for shape in self.shapes):
             return self.rounds
         return min(self.rounds, self.full_rounds or self.rounds)
 
@@ -211,6 +224,9 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         check_workload_fields(self.workloads, "workloads", present, report)
         if not any("write" in WORKLOADS[one.type].operations for one in self.workloads):
             report("workloads", "no workload writes", allowed="a workload that writes, such as create or register")
+        if len({shape.system is None for shape in self.shapes}) > 1:
+            report("of[0]", "a System cannot be compared with a Topology", allowed="only Systems, or only Topologies")
+            return
         for i, shape in enumerate(self.shapes):
             rules.topology(shape, below(f"of[{i}]", report))
             if self.world == "sim":
@@ -218,7 +234,8 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             obstacles = [self.obstacle(shape, failure) for failure in self.failures]
             if all(obstacles):
                 message = f"no failure can be injected into {shape.name!r}: {obstacles[0]}"
-                report(f"of[{i}]", message, allowed="a topology with a control plane")
+                allowed = "a topology with a control plane" if shape.system is None else "failures that fit it"
+                report(f"of[{i}]", message, allowed=allowed)
 
 
 def slow_s(timings: Timings) -> float:
@@ -230,7 +247,10 @@ def takeover_s(topology: Topology, group: str, faults: Sequence[Fault] = (), *, 
     """Return the time within which an operation group recovers from survivable faults without a repair.
 
     Only a longer outage or degradation shows that a repair is needed. `pods_lost`: they hit a node that runs Pods.
+    That of a user's system is unknown, so no outage shows it.
     """
+    if topology.system is not None:
+        return inf
     timings, api_s = topology.timings, _api_s(topology, faults)
     if group in ("write", "read", "cached-read"):
         return api_s

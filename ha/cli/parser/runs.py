@@ -70,14 +70,18 @@ def add_compare(commands: Commands) -> None:
         "compare",
         help="compare the outages of several topologies",
         description="Inject the same failures into each topology, and compare how long clients have to wait. Runs "
-        "the benchmark stacked-or-external with these topologies. Writes report.html, comparison.json and "
+        "the benchmark stacked-or-external with these topologies. Systems lose their leader, a follower and all "
+        "nodes, and their promises are checked. Writes report.html, comparison.json and "
         "comparison.csv. Exit code: 0 finished, 1 a run violated an invariant, 2 bad input, 3 no result.",
     )
     parser.add_argument("topologies", nargs="+", metavar="TOPOLOGY", help="a file or a catalogue name (see ha list)")
     parser.add_argument(
-        "--rounds", type=positive, metavar="N", help="how often to inject each failure (default: 11; 3 with --real)"
+        "--rounds",
+        type=positive,
+        metavar="N",
+        help="how often to inject each failure (default: 11; 3 with --real, or for Systems)",
     )
-    parser.add_argument("--quick", action="store_true", help="one round of the four most important failures")
+    parser.add_argument("--quick", action="store_true", help="one round of the most important failures")
     parser.add_argument("--world", choices=get_args(WorldName), help="sim: in virtual time (default: real)")
     add_cluster_options(parser)
     add_real_options(parser)

@@ -1,0 +1,79 @@
+"""The comparison that ``ha compare`` runs on Systems.
+
+All systems suffer the same failures: the experiments in their files, and the loss of a leader, a follower and all
+nodes. A fault lasts as long as the longest one in the files, because their authors know how long a failover takes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Literal
+
+from msgspec.structs import replace
+
+from ha.spec.comparison import ComparedFailure, Comparison
+from ha.spec.model import Experiment, Fault, Scenario, Target
+from ha.spec.system_file import default_experiment
+from ha.spec.vocabulary import FaultName
+
+QUICK_FAILURES = 2
+_ROUNDS = 3
+_BEFORE_S, _AFTER_S = 3.0, 4.0
+"""How long the load runs before a fault, and after its end."""
+_FAULT_S_MIN = 6.0
+
+
+def compare_systems(scenarios: Mapping[str, Scenario]) -> Comparison:
+    """`scenarios`: what ``ha run`` runs for each system, by the name or path that the user gave."""
+    given = list(scenarios.values())
+    rows = [*_own_experiments(given), *_common_experiments(given)]
+    workloads = {one.type: one for scenario in reversed(given) for one in scenario.experiment.workloads}
+    return Comparison(
+        name="systems",
+        question="Which promises hold during each failure, and how long do writes stop?",
+        measure="comparison",
+        rounds=_ROUNDS,
+        topology_names=list(scenarios),
+        topologies={name: scenario.topology for name, scenario in scenarios.items()},
+        experiments={experiment.name: experiment for _, experiment in rows},
+        failures=[ComparedFailure(title=title, experiment=experiment.name) for title, experiment in rows],
+        workloads=list(workloads.values()),
+    )
+
+
+def _own_experiments(scenarios: Sequence[Scenario]) -> Iterator[tuple[str, Experiment]]:
+    """Yield each different schedule of the files, with a title. The common experiments cover the default one."""
+    seen: list[list[Fault]] = [[]]
+    for scenario in scenarios:
+        system, experiment = scenario.topology.system, scenario.experiment
+        assert system is not None
+        if experiment.faults not in (*seen, default_experiment(system).faults):
+            yield f"The experiment of {system.name}", replace(experiment, name=f"experiment-{len(seen)}")
+            seen.append(experiment.faults)
+
+
+def _common_experiments(scenarios: Sequence[Scenario]) -> Iterator[tuple[str, Experiment]]:
+    """Yield the failures that any system can suffer, most important first, each with a title."""
+    for_s = max([_FAULT_S_MIN, *(fault.for_s or 0.0 for one in scenarios for fault in one.experiment.faults)])
+    systems = [one.topology.system for one in scenarios if one.topology.system is not None]
+
+    def row(title: str, name: FaultName, select: str, take: Literal["one", "all"] = "all") -> tuple[str, Experiment]:
+        fault = Fault(fault=name, target=Target(select=select, take=take), at_s=_BEFORE_S, for_s=for_s)
+        return title, replace(
+            default_experiment(systems[0]),
+            name=title.lower().replace(" ", "-"),
+            claim=f"{title}: the promises hold.",
+            duration_s=_BEFORE_S + for_s + _AFTER_S,
+            faults=[fault],
+        )
+
+    if all(system.leader_role is not None for system in systems):
+        yield row("Kill the leader", "kill", "leader")
+        yield row("Isolate the leader", "partition", "leader")
+        yield row("Freeze the leader", "pause", "leader")
+        yield row("Kill a follower", "kill", "followers", "one")
+    else:
+        yield row("Kill a node", "kill", "all", "one")
+        yield row("Isolate a node", "partition", "all", "one")
+        yield row("Freeze a node", "pause", "all", "one")
+    yield row("Kill all nodes", "kill", "all")
