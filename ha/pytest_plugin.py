@@ -9,6 +9,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack
+from itertools import takewhile
+from os.path import relpath  # noqa: TID251  (pathlib has it from Python 3.12)
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -75,13 +77,19 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Result[pytes
     report = (yield).get_result()
     if not report.failed or not (RUNNING or FINISHED):
         return
+    lines = [*map(str, FINISHED), *(f"cluster {one.name}\n{one.describe_failure()}" for one in RUNNING.copy())]
+    text = "\n".join([*lines, f"repeat the test: {_repeat(item)}"])
+    if add_section := getattr(report.longrepr, "addsection", None):  # JUnit files have these sections too
+        add_section("ha", text)
+    else:
+        report.sections.append(("ha", text))
+
+
+def _repeat(item: pytest.Item) -> str:
+    """The command that runs one test again. Its id would not do: it starts at the root, and xdist may extend it."""
     from ha.cli.repeat import program  # noqa: PLC0415  (most tests do not need it)
 
+    names = [node.name for node in takewhile(lambda node: not isinstance(node, pytest.File), item.listchain()[::-1])]
+    test = "::".join([relpath(item.path, item.config.invocation_params.dir), *reversed(names)])
     topology = item.config.getoption("ha_topology")
-    words = [*program("pytest"), item.config.cwd_relative_nodeid(item.nodeid)]
-    lines = [*map(str, FINISHED), *(f"cluster {one.name}\n{one.describe_failure()}" for one in RUNNING.copy())]
-    lines.append(f"repeat the test: {shlex.join([*words, f'--ha-topology={topology}'] if topology else words)}")
-    if hasattr(report.longrepr, "addsection"):  # this one is also in JUnit files, and with --show-capture=no
-        report.longrepr.addsection("ha", "\n".join(lines))
-    else:
-        report.sections.append(("ha", "\n".join(lines)))
+    return shlex.join([*program("pytest"), test, *([f"--ha-topology={topology}"] if topology else [])])
