@@ -25,7 +25,7 @@ from ha.cli import chaos, errors
 from ha.cli.local_clusters import local_cluster
 from ha.cli.parser import add_fault_arguments
 from ha.cli.repeat import command
-from ha.cli.status import ClusterReport, render
+from ha.cli.status import Report, render
 from ha.cli.wait import wait_healthy
 from ha.cluster.cluster_state import ClusterState
 from ha.history import FaultEvent
@@ -101,15 +101,15 @@ class Cluster:
         kubeconfig = {} if self.state.kubeconfig is None else {"KUBECONFIG": self.state.kubeconfig}
         return kubeconfig | self.state.etcdctl_environment()
 
-    def status(self) -> ClusterReport:
+    def status(self) -> Report:
         """Query every node, like ``ha status``."""
         return self._wait_healthy(0)
 
     def leader(self) -> str | None:
         """The node that leads now: that of the etcd leader, or the leader of a System. None: no node does."""
-        return self.status().etcd_leader
+        return self.status().leader
 
-    def wait_healthy(self, timeout_s: float = 60.0) -> ClusterReport:
+    def wait_healthy(self, timeout_s: float = 60.0) -> Report:
         """Wait like ``ha wait``, and return the healthy status. Raises NotHealthyError."""
         __tracebackhide__ = True
         if not timeout_s >= 0:
@@ -180,7 +180,7 @@ class Cluster:
         self._record("chaos", "--undo", *([] if index is None else [str(index)]))
         return _attested(self._call(partial(chaos.undo, self.state, index)))
 
-    def _wait_healthy(self, timeout_s: float) -> ClusterReport:
+    def _wait_healthy(self, timeout_s: float) -> Report:
         report = self._call(partial(wait_healthy, self._local, timeout_s))
         if report is None:
             raise Error(f"cluster {self.name} is stopping")

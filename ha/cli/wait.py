@@ -19,7 +19,7 @@ from ha.cli.local_clusters import (
     local_clusters,
     running_cluster,
 )
-from ha.cli.status import ClusterReport, query, render
+from ha.cli.status import Report, query, render
 from ha.spec.durations import format_duration
 
 _POLL_S = 0.2
@@ -40,7 +40,7 @@ def wait(arguments: argparse.Namespace) -> int:
     raise CommandError(f"cluster {cluster.name} is {condition} after {format_duration(arguments.timeout)}")
 
 
-async def wait_healthy(cluster: LocalCluster, timeout_s: float) -> ClusterReport | None:
+async def wait_healthy(cluster: LocalCluster, timeout_s: float) -> Report | None:
     """Return the first healthy report, or the last one at the timeout. None: the cluster is still starting.
 
     A query is never cut short, so there is at least one. Raises CommandError if the cluster has stopped.
