@@ -36,6 +36,8 @@ from ha.world.real.routes import Routes
 from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import ZygoteClient
 
+_LISTED_FILES = 20
+"""In the evidence of a wipe. PostgreSQL has a thousand files."""
 _APPLY_S = 10.0
 """Longer than a process may compute without interruption, or wait for the disk."""
 
@@ -101,6 +103,10 @@ class Disturbances:
         lost = wipe_files(self._disks / node, process)
         if not lost:
             raise NotAttestedError(f"the disk of {node} is empty")
+        if len(lost) > _LISTED_FILES:
+            names = sorted(lost, key=lambda name: -lost[name])
+            others = {f"{len(lost) - _LISTED_FILES} more": sum(lost[name] for name in names[_LISTED_FILES:])}
+            lost = {name: lost[name] for name in names[:_LISTED_FILES]} | others
         return {"emptied": lost}
 
     async def reset(self, links: Sequence[Link]) -> Evidence:
