@@ -86,7 +86,9 @@ class Registers(Protocol):
 class Set(Protocol):
     """The methods for the promise ``durable``. There is one set."""
 
-    def add(self, element: str, /) -> object: ...
+    def add(self, element: str, /) -> object:
+        """Add an element. Only the trial before the load may add one twice."""
+        ...
 
     def elements(self) -> Awaitable[Iterable[str | bytes]] | Iterable[str | bytes]: ...
 

@@ -18,6 +18,7 @@ _BUCKET = "ha"
 _STREAM = "ha-set"
 _SUBJECTS = "ha.set.>"
 _REPLICAS_MAX = 5
+_LISTED_MAX = 100_000
 _NO_MESSAGE = 10037
 """The error code of JetStream for a subject without a message."""
 
@@ -66,8 +67,8 @@ class NatsClient(Client):
         """Each element has its own subject, so the state of the stream lists them without a consumer."""
         info = await self._jetstream.stream_info(_STREAM, subjects_filter=_SUBJECTS)
         subjects = info.state.subjects or {}
-        if len(subjects) < info.state.messages:
-            raise ValueError(f"the server listed {len(subjects)} subjects of {info.state.messages} messages")
+        if len(subjects) >= _LISTED_MAX:
+            raise ValueError(f"the server lists only {_LISTED_MAX} elements; use a lower rate")
         return [subject.rpartition(".")[2] for subject in subjects]
 
     async def close(self) -> None:

@@ -15,7 +15,11 @@ from psycopg import IsolationLevel, errors
 
 from ha.client import Client, ConflictError, DefiniteError, Step
 
-_LEVELS = {"serializable": IsolationLevel.SERIALIZABLE, "snapshot-isolation": IsolationLevel.REPEATABLE_READ}
+_LEVELS = {
+    "serializable": IsolationLevel.SERIALIZABLE,
+    "snapshot-isolation": IsolationLevel.REPEATABLE_READ,
+    "read-committed": IsolationLevel.READ_COMMITTED,
+}
 _CONFLICTS = (errors.SerializationFailure, errors.DeadlockDetected, errors.LockNotAvailable)
 _TABLES = (
     "CREATE TABLE IF NOT EXISTS ha_registers (key text PRIMARY KEY, value text NOT NULL)",
@@ -34,7 +38,10 @@ class PostgresqlClient(Client):
 
     def connect(self) -> None:
         options: dict[str, Any] = {"user": "postgres", "dbname": "postgres", **self.target.options}
-        self._level = _LEVELS.get(options.pop("isolation", self.target.isolation), IsolationLevel.READ_COMMITTED)
+        isolation = options.pop("isolation", self.target.isolation or "read-committed")
+        if isolation not in _LEVELS:
+            raise ValueError(f"client.options.isolation: found {isolation!r}; allowed: {', '.join(_LEVELS)}")
+        self._level = _LEVELS[isolation]
         self._connection = psycopg.connect(**{**options, "host": self.target.address, "port": self.target.port})
         self._connection.read_only = False
 
@@ -54,7 +61,7 @@ class PostgresqlClient(Client):
 
     def add(self, element: str) -> None:
         with self._transaction() as cursor:
-            cursor.execute("INSERT INTO ha_set VALUES (%s)", [element])
+            cursor.execute("INSERT INTO ha_set VALUES (%s) ON CONFLICT DO NOTHING", [element])
 
     def elements(self) -> list[str]:
         with self._transaction() as cursor:

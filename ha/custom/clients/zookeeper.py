@@ -47,7 +47,8 @@ class ZookeeperClient(Client):
             self._zookeeper.set(path, data)
 
     def add(self, element: str) -> None:
-        self._zookeeper.create(f"{_SET}/{element}")
+        with suppress(NodeExistsError):
+            self._zookeeper.create(f"{_SET}/{element}")
 
     def elements(self) -> list[str]:
         self._zookeeper.sync(_SET)

@@ -42,8 +42,10 @@ class SystemDriver(Driver):
         self._timeout_s = deployment.system.client.timeout_s
         self._methods: list[str] = []
         self._values = count()
-        self._trial = f"{context.name}-trial-{context.host.secret_bytes(4).hex()}"
-        """A name for data that is not recorded. No earlier load on this system has used it."""
+        self._prefix = f"{context.name}-{context.host.secret_bytes(3).hex()}"
+        """Of all keys and elements. It is new each time, because the system may hold the data of an earlier load."""
+        self._trial = f"{self._prefix}-trial"
+        """A name for data that is not recorded."""
 
     @abstractmethod
     async def _try_out(self) -> None:
@@ -123,10 +125,6 @@ class SystemDriver(Driver):
             if value not in allowed:
                 expected = repr(allowed[0]) if allowed[0] else "None (404 in HTTP), because the key is absent"
                 raise NotSetUpError(f"the client read {value[:100]!r} from the key {key}; expected {expected}")
-
-    def _new_value(self) -> str:
-        """Return a value that no other operation writes."""
-        return f"{self._context.name}-{next(self._values)}"
 
     async def _read(self, session: Session, key: str, late_s: float = 0.0) -> Operation:
         begun = self._context.recorder.begin(self._context.name, session.number, "read", key, late_s=late_s)

@@ -68,7 +68,7 @@ class SetDriver(SystemDriver):
             await self._try_out_registers()
 
     async def _turn(self, session: Session, late_s: float) -> Operation:
-        element = self._new_value()
+        element = f"{self._prefix}-{next(self._values)}"
         begun = self._begin_write(session, element, element, late_s)
         write = self._complete(begun, await session.call(*self._adding(element)))
         if write.outcome == "ok":
@@ -121,7 +121,7 @@ class SetDriver(SystemDriver):
             await trio.sleep(_POLL_S)
 
     async def _add_marker(self, session: Session) -> str | None:
-        marker = f"{self._trial}-{self._new_value()}"
+        marker = f"{self._trial}-{next(self._values)}"
         response = await session.call(*self._adding(marker))
         if response.outcome != "ok":
             self._error = f"no node accepts a write after the load; {session.node}: {response.error}"

@@ -62,7 +62,7 @@ class RegisterDriver(SystemDriver):
         self._has_written ^= {session.number}
         if session.number not in self._has_written:
             return await self._read(session, key.name, late_s)
-        value = self._new_value()
+        value = f"value-{next(self._values)}"
         begun = self._begin_write(session, key.name, value, late_s)
         write = self._complete(begun, await session.call("write", key.name, value))
         key.writes += write.outcome != "fail"
@@ -110,5 +110,5 @@ class RegisterDriver(SystemDriver):
         return final
 
     def _new_key(self) -> _Key:
-        self._keys.append(_Key(f"{self._context.name}-key-{len(self._keys)}"))
+        self._keys.append(_Key(f"{self._prefix}-{len(self._keys)}"))
         return self._keys[-1]
