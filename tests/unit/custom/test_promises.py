@@ -1,0 +1,206 @@
+from collections import Counter
+
+import pytest
+import trio
+
+from ha.client import ConflictError, DefiniteError
+from ha.history import ComponentExit, LeaderClaim
+from ha.spec import Conviction, Expect
+from ha.workload import NotSetUpError
+from tests.unit.custom.fake_systems import FAULT_S, LOAD_S, NODES, Store, run
+
+
+def test_a_correct_store_keeps_every_promise_and_all_nodes_get_requests():
+    store = Store()
+    result = run(store, "linearizable", "durable", "serializable").result
+    assert (result.verdict, result.checks.linearizable, result.checks.lost_writes) == ("pass", True, 0)
+    checkers = [claim.checker for claim in result.claims]
+    assert checkers == ["linearizability", "durability", "transactions", "ready", "crash"]
+    assert {(node, method) for node in NODES for method in Store.methods} == set(store.calls)
+    assert not any(found.windows for found in result.unavailability.values())
+
+
+class Lagging(Store):
+    """server-3 shows a write after `lag_s`."""
+
+    methods = ("read", "write")
+
+    def __init__(self, lag_s):
+        super().__init__()
+        self.lag_s = lag_s
+
+    def write(self, node, key, value):
+        self.values.setdefault(key, []).append((self.now_s, value))
+
+    def read(self, node, key):
+        until_s = self.now_s - (self.lag_s if node == "server-3" else 0)
+        return next((value for at_s, value in reversed(self.values.get(key, [])) if at_s <= until_s), None)
+
+
+def test_a_lag_shorter_than_the_time_between_arrivals_is_a_stale_read():
+    result = run(Lagging(0.004), "linearizable").result
+    assert (result.verdict, result.convicted_by) == ("fail", ["linearizability"])
+    assert "server-3" in next(one.client for one in result.checks.counterexample if one.contradicts)
+
+
+def test_a_replica_that_lags_has_lost_nothing_and_only_promises_are_judged():
+    result = run(Lagging(3), "durable").result
+    assert (result.verdict, result.checks.lost_writes, result.checks.linearizable) == ("pass", 0, None)
+
+
+def test_an_experiment_may_expect_a_violation():
+    result = run(Lagging(1), "linearizable", expect=Expect(conviction=Conviction(by="linearizability"))).result
+    assert result.verdict == "pass"
+    assert "None" not in result.reason
+
+
+class Failover(Store):
+    """Only the leader serves: server-1 until the fault, and server-2 from 1.5 s later."""
+
+    def __init__(self, refusal):
+        super().__init__()
+        self.refusal = refusal
+
+    async def enter(self, node, method):
+        if node == ("server-1" if self.now_s < FAULT_S else "server-2" if self.now_s > FAULT_S + 1.5 else None):
+            return
+        if self.refusal is None:
+            await trio.sleep_forever()
+        raise self.refusal("not the leader")
+
+
+@pytest.mark.parametrize("refusal", [DefiniteError, OSError])
+def test_refusals_of_followers_are_no_outage_and_a_failover_is_measured(refusal):
+    claims = [(0.0, "server-1", True), (1.1, "server-1", None), (2.4, "server-2", True)]
+    events = [LeaderClaim(at_s=at_s, node=node, role="server", leads=leads) for at_s, node, leads in claims]
+    done = run(Failover(refusal), "linearizable", events=events, rate_per_s=100)
+    result = done.result
+    assert result.verdict == "pass"
+    (outage,) = result.unavailability["write"].windows
+    assert (outage.start_s, outage.length_s) == pytest.approx((FAULT_S, 1.5), abs=0.2)
+    assert not result.degradation["write"].windows
+    measured = {phase: taken_s for phase, taken_s in result.recovery.items() if taken_s is not None}
+    assert measured == pytest.approx({"raft_election": 1.4, "first_write": 1.5}, abs=0.2)
+    unknown = Counter(o.key for o in done.operations if o.type == "write" and o.outcome == "info")
+    assert max(unknown.values(), default=0) <= 8 + 6
+
+
+def test_calls_that_hang_block_neither_the_load_nor_its_end():
+    class Hanging(Store):
+        async def enter(self, node, method):
+            if node == "server-1" and self.now_s > FAULT_S:
+                await trio.sleep_forever()
+
+    done = run(Hanging(), "linearizable", "durable", "read-committed")
+    assert done.result.verdict == "pass"
+    assert {o.error for o in done.operations if o.outcome != "ok"} == {"no response within 1 s"}
+
+
+class Deposed(Store):
+    """After the fault, only server-1 has the elements that it adds. It discards them at `rejoins_s`."""
+
+    def __init__(self, rejoins_s):
+        super().__init__()
+        self.rejoins_s = rejoins_s
+
+    def doomed(self):
+        return {e for e, (node, at_s) in self.added.items() if node == "server-1" and FAULT_S < at_s < self.rejoins_s}
+
+    def elements(self, node):
+        if node == "server-1" and self.now_s < self.rejoins_s:
+            return [e for e, (writer, at_s) in self.added.items() if writer == node or at_s <= FAULT_S]
+        return list(self.added.keys() - self.doomed())
+
+
+@pytest.mark.parametrize("rejoins_s", [3.0, LOAD_S + 3])
+def test_the_writes_of_a_deposed_leader_are_counted_as_lost_even_if_it_rejoins_late(rejoins_s):
+    store = Deposed(rejoins_s)
+    done = run(store, "durable")
+    writes = {o.key for o in done.operations if o.type == "write"}
+    lost = store.doomed() & writes
+    assert (done.result.verdict, done.result.checks.lost_writes) == ("fail", len(lost))
+    assert done.result.reason.startswith(f"{len(lost)} of {len(writes)} acknowledged writes lost")
+    assert {o.key for o in done.operations if o.type == "read" and o.value is None} == lost
+
+
+@pytest.mark.parametrize(("leaders", "verdict"), [(["server-1"], "pass"), (["server-2"], "fail"), ([], "inconclusive")])
+def test_the_leader_decides_if_current_nodes_disagree(leaders, verdict):
+    class Diverged(Store):
+        def elements(self, node):
+            return [element for element in self.added if (node, element) != ("server-2", "set-000000-7")]
+
+        async def leaders(self):
+            return leaders
+
+    assert run(Diverged(), "durable").result.verdict == verdict
+
+
+def test_keys_that_vanish_are_lost_writes_and_break_linearizability():
+    class Forgetful(Store):
+        methods = ("read", "write")
+
+        async def enter(self, node, method):
+            if FAULT_S < self.now_s < FAULT_S + 0.2:
+                self.values.clear()
+
+    assert run(Forgetful(), "linearizable", "durable").result.convicted_by == ["linearizability", "durability"]
+
+
+class Broken(Store):
+    def __init__(self, since_s):
+        super().__init__()
+        self.since_s = since_s
+
+    async def enter(self, node, method):
+        if self.now_s >= self.since_s:
+            raise OSError("out of order")
+
+
+@pytest.mark.parametrize("promise", ["linearizable", "durable", "serializable"])
+@pytest.mark.parametrize("since_s", [0.05, LOAD_S], ids=["too few successes", "no final read"])
+def test_what_was_not_observed_is_inconclusive_and_names_the_error(promise, since_s):
+    result = run(Broken(since_s), promise, patience_s=0.5).result
+    assert (result.verdict, result.checks.linearizable, result.checks.lost_writes) == ("inconclusive", None, None)
+    assert "out of order" in result.reason
+
+
+def test_a_client_that_always_raises_is_not_set_up():
+    with pytest.RaisesGroup(pytest.RaisesExc(NotSetUpError, match="out of order")):
+        run(Broken(0), "linearizable", patience_s=0.5)
+
+
+def test_a_client_that_misreads_values_is_not_set_up():
+    class Quoting(Store):
+        def read(self, node, key):
+            return repr(self.values.get(key))
+
+    with pytest.RaisesGroup(NotSetUpError):
+        run(Quoting(), "linearizable")
+
+
+def test_a_client_that_never_reads_a_value_proves_nothing():
+    class WrongPath(Store):
+        def read(self, node, key):
+            return None
+
+    assert run(WrongPath(), "linearizable").result.verdict == "inconclusive"
+
+
+def test_an_aborted_transaction_that_takes_effect_is_an_anomaly_and_no_outage():
+    class Leaky(Store):
+        def transact(self, node, steps):
+            reads = super().transact(node, steps)
+            if FAULT_S < self.now_s < LOAD_S and node == "server-2":
+                raise ConflictError("try again")
+            return reads
+
+    result = run(Leaky(), "read-committed").result
+    assert (result.verdict, result.convicted_by) == ("fail", ["transactions"])
+    assert "G1a" in {anomaly.name for anomaly in result.claims[0].anomalies}
+    assert not result.degradation["write"].episodes
+
+
+@pytest.mark.parametrize(("at_s", "verdict"), [(FAULT_S / 2, "fail"), (FAULT_S + 2, "pass")])
+def test_a_program_may_exit_in_reaction_to_a_fault_elsewhere(at_s, verdict):
+    end = ComponentExit(at_s=at_s, node="server-2", process="server", pid=1, code=1, signal=None)
+    assert run(Store(), "durable", events=[end]).result.verdict == verdict
