@@ -16,6 +16,7 @@ from pathlib import Path
 import msgspec
 import trio
 
+from ha.check.exits import USER_PROGRAM
 from ha.cluster.cluster import Cluster, plan_cluster
 from ha.cluster.kubeconfig import kubeconfig
 from ha.cluster.plan import Plan
@@ -34,7 +35,6 @@ from ha.system.engine import Engine, Launch
 from ha.world import Host, ProcessExit, World
 from ha.world.real.world import RealWorld
 
-USER_PROGRAM = "it is the user's program, which may exit when the cluster fails"
 _STEADY_S = 2.0
 """A program without a readiness probe is ready when it has run for this long."""
 _PROBE_TIMEOUT_S = 1.0

@@ -93,6 +93,8 @@ def _documents(file: Path) -> list[tuple[int, object]]:
     except yaml.YAMLError as error:
         problem = parse.syntax_problem(file, text, error)
         allowed = "no template, but the output of helm template" if "{{" in text else ""
+        if "".join(text.splitlines()[(problem.line or 1) - 1 :][:1]).lstrip(" ").startswith("\t"):
+            allowed = "spaces, not tabs"  # the message of the C parser does not name the character
         raise SpecError([replace(problem, allowed=allowed)]) from None
     except (AttributeError, LookupError, TypeError, ValueError) as error:  # as for "!!bool x" or "!!set"
         message = f"cannot be converted to JSON: {error}"

@@ -50,6 +50,7 @@ def test_values_are_those_of_kubectl(tmp_path: Path) -> None:
     [
         ("", "(root)", "no object"),
         ("a: [", "(root)", "not valid YAML"),
+        ("a:\n\tb: c", "(root)", "tabs"),
         ("- a", "(root)", "found a list"),
         ("a: !!set {b}", "(root)", "JSON"),
         ("a: " + "[" * 5000 + "]" * 5000, "(root)", "levels"),
