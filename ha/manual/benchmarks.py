@@ -27,7 +27,7 @@ METHODS = {
     "store-throughput": "A case names the number of clients and their request. [The store](store-throughput.md) "
     "describes the method and its limits.",
     "checker": "The histories are generated in memory, so the times exclude reading a file. Histories with revisions "
-    "are much faster to check than those with values alone.",
+    "are much faster to check than those with values alone. In the cases with *lists*, an operation is a transaction.",
     "simulation": "The figure includes all components, the observers and the recording.",
     "mutants": "Each search runs `ha fuzz` on one core with one planted bug. [The search](search.md#what-it-finds) "
     "was tuned on these bugs.",

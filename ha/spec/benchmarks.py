@@ -189,7 +189,9 @@ class CheckerCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     isolation: Annotated[
         Literal["serializable", "snapshot-isolation", "read-committed"], Meta(description="For lists: the level.")
     ] = "serializable"
-    broken: Annotated[bool, Meta(description="For lists: the store loses updates, so there are cycles.")] = False
+    store: Annotated[
+        Literal["correct", "broken"], Meta(description="For lists: a broken store loses updates, so there are cycles.")
+    ] = "correct"
     at_most_s: Annotated[Period | None, Meta(description="Target: the time of one check.")] = field(
         name="at_most", default=None
     )
@@ -203,6 +205,10 @@ class CheckerCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     recorded: Annotated[
         str, Meta(max_length=60, description="The result of another checker. It is shown, not compared.")
     ] = ""
+
+    @property
+    def broken(self) -> bool:
+        return self.store == "broken"
 
     @property
     def series(self) -> str:

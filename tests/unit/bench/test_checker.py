@@ -35,6 +35,22 @@ def few_objects() -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("few_objects")
+def test_transactions_are_measured_on_correct_and_broken_stores(tmp_path: Path) -> None:
+    path = tmp_path / "quick.yaml"
+    cases = [
+        f"{{operations: 200, tells: lists, {field}}}" for field in ("isolation: snapshot-isolation", "store: broken")
+    ]
+    path.write_text(f"{FILE.partition('cases:')[0]}cases: [{', '.join(cases)}]")
+    spec = load(path)
+    assert isinstance(spec, Benchmark)
+    result = bench(spec, jobs=1, listener=Listener(), directory=tmp_path, repeat="")
+    assert [line[0] for line in result.tables[0].rows] == [
+        "200, lists, snapshot-isolation",
+        "200, lists, not serializable",
+    ]
+
+
+@pytest.mark.usefixtures("few_objects")
 def test_the_checker_is_measured_by_time_memory_and_growth(tmp_path: Path) -> None:
     path = tmp_path / "quick.yaml"
     path.write_text(FILE)
