@@ -116,7 +116,7 @@ def _check_size(text: str) -> None:
             sizes[anchor] = values - before
         if len(opened) > _DEPTH_MAX or values > _VALUES_MAX:
             problem = f"more than {_DEPTH_MAX} levels or {_VALUES_MAX:,} values"
-            raise yaml.MarkedYAMLError(problem=problem, problem_mark=event.start_mark)
+            raise yaml.MarkedYAMLError(problem=problem, problem_mark=event.start_mark)  # type: ignore[arg-type]
 
 
 def _objects(file: str, line: int, value: object, path: str) -> Iterator[Manifest | Problem]:
@@ -142,7 +142,9 @@ def _objects(file: str, line: int, value: object, path: str) -> Iterator[Manifes
             yield from _objects(file, line, item, f"{path}items[{i}].")
     else:
         wrong = [problem(field, message) for field, message in _wrong_names(value)]
-        yield from wrong or [Manifest(file, line, value)]
+        yield from wrong
+        if not wrong:
+            yield Manifest(file, line, value)
 
 
 def _wrong_names(value: dict[str, Any]) -> Iterator[tuple[str, str]]:
