@@ -101,7 +101,7 @@ def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> R
     return done
 
 
-def _repeating_arguments(arguments: argparse.Namespace, seed: int, *, is_absolute: bool) -> list[str]:
+def _repeating_arguments(arguments: argparse.Namespace, seed: int, *, is_absolute: bool = False) -> list[str]:
     """The arguments of ``ha run`` that repeat a run. `is_absolute`: they work from any directory."""
     file, chaos = (
         str(Path(name).absolute()) if is_absolute and name and Path(name).is_file() else name

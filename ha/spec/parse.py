@@ -31,6 +31,9 @@ _NEEDS_QUOTES = re.compile(
     r"""[- ]*[\w-]+: +(?:[@`%*&!]|[^"'\[{#\s][^#]*:(?: |$)|(?:"[^"]*"|'[^']*'|\[[^]]*]) *[^#\s,])"""
 )
 """A field whose text begins with a character of YAML, contains a colon, or goes on after quotes or brackets."""
+_BARE_PLACEHOLDER = re.compile(r"""^(?:[^"'#]|"[^"]*"|'[^']*')*?\{[a-z][\w.-]*[}|]""")
+"""A placeholder of a System outside of quotes. YAML reads its brace as the start of a mapping."""
+_KEYS = 'field names as keys; put text with a placeholder in quotes, as in "{address}:8000"'
 _NO_BREAK_SPACE = re.compile(r"^[- ]*(?:[\w-]+:)?\xa0", re.MULTILINE)
 """Where YAML needs a space. Text that is copied from a web page has them."""
 _NULL = re.compile(r"~|null|Null|NULL|")
@@ -161,6 +164,8 @@ def _advice(message: str, line: str) -> str:
         return "; use spaces, not tabs"
     if line.startswith("```"):
         return "; remove the lines of the Markdown fence"
+    if _BARE_PLACEHOLDER.match(line):
+        return "; put text with a placeholder in quotes"
     if _NEEDS_QUOTES.match(line) or "but got ':'" in message:
         return "; put the text in quotes"
     if "mapping values are not allowed" in message:
@@ -234,7 +239,7 @@ class _Tree:
         entries: dict[str, Entry] = {}
         for key, value in node.value:
             if not isinstance(key, yaml.ScalarNode):
-                self._refuse(path, key, "found a key that is not a string", "field names as keys")
+                self._refuse(path, key, "found a key that is not a string", _KEYS)
                 continue
             field = join(path, key.value)
             if key.value in entries:

@@ -213,3 +213,10 @@ def test_large_run_directory_is_reported(tmp_path: Path, capsys: pytest.CaptureF
         os.posix_fallocate(file.fileno(), 200 << 20, 200 << 20)
     warn_if_large(tmp_path)
     assert capsys.readouterr().err.startswith(f"ha: note: {tmp_path} takes 400 MiB")
+
+
+def test_repeat_command_of_a_system_has_absolute_paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("s.yaml").touch()
+    words = run_once._repeating_arguments(parser().parse_args(["run", "s.yaml", "--chaos", "a"]), 7, is_absolute=True)
+    assert words == [str(tmp_path / "s.yaml"), "--chaos", "a", "--seed", "7"]

@@ -207,6 +207,12 @@ def test_an_experiment_is_checked_against_the_system(write, experiment: str, fie
     assert fields(write("s.yaml", f"{SYSTEM}experiment: {{duration: 5s, {experiment}}}")) == [f"experiment.{field}"]
 
 
+@pytest.mark.parametrize("item", ["{address}:8000", "{here}/server.py", "--data={data}", "{peers}"])
+def test_a_placeholder_without_quotes_gets_a_hint(write, item: str) -> None:
+    with pytest.raises(SpecError, match="in quotes"):
+        load(write("s.yaml", SYSTEM.replace('"{peers}"', item)))
+
+
 def test_the_target_leader_needs_a_probe(write) -> None:
     path = write("my-store.yaml", SYSTEM.replace(LEADER, ""))
     assert fields(path, write("pause.yaml", PAUSE)) == ["faults[0].target"]
