@@ -29,7 +29,7 @@ _BUILT_IN: Mapping[str, tuple[str, str | None]] = {
 """By type: the class, and the module of its library."""
 _EXTRAS = {"etcd": "etcd-client"}
 """Other extras have the name of their type. The extra ``etcd`` is the server."""
-_NEEDED = {
+_NEEDED: Mapping[str, list[tuple[str, ...]]] = {
     "register": [("read", "write")],
     "set": [("add", "elements"), ("read", "write")],
     "list-append": [("transact",)],
