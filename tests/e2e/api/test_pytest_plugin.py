@@ -19,7 +19,7 @@ pytestmark = pytest.mark.ha(timings="fast")
 @pytest.mark.ha("one.yaml")
 def test_fails(ha_cluster):
     ha_cluster.inject("kill", "etcd-1")
-    ha_cluster.inject("pause", "etcd-leader")
+    ha_cluster.inject("clock-offset", "etcd-1", offset=1)
 
 def test_takes_the_option(ha_cluster):
     pass
@@ -39,7 +39,7 @@ def test_failure_names_the_logs_and_the_commands(state: Path) -> None:
     subprocess.run([sys.executable, "-m", "pytest", *options], env=environment, check=False)
     reports = {case.get("name"): case[0].text for case in ET.parse("out.xml").iter("testcase")}
     failure = reports["test_fails"]
-    assert "NotAttestedError: pause etcd-leader" in failure
+    assert "NotAttestedError: clock-offset etcd-1" in failure
     assert "one.yaml --timings=fast\n" in failure
     assert "ha chaos kill etcd-1 --detach\n" in failure
     assert "pytest suite/test_it.py::test_fails --ha-topology=etcd3" in failure
