@@ -42,7 +42,7 @@ PHASES = {
     "pods_running_elsewhere": "Pods run on other nodes",
 }
 
-_SYSTEM_PHASES = PHASES | {"raft_election": "Another node claims to lead"}
+_SYSTEM_PHASES = PHASES | {"raft_election": "A node claims to lead"}
 
 GROUPS: dict[str, str] = {
     "write": "writes",

@@ -32,7 +32,7 @@ def test_no_report_has_a_word_of_kubernetes():
     assert KUBERNETES_WORDS.findall(" ".join([*shown, words])) == []
     assert "1 monitor node and 3 server nodes" in words
     assert "server ★ leader" in words
-    assert "Another node claims to lead" in shown[0]
+    assert "A node claims to lead" in shown[0]
 
 
 @pytest.mark.parametrize("role", ["etcd", "worker", "load-balancer", "control-plane"])
