@@ -199,6 +199,11 @@ class Observations:
         self._recent.clear()
         self.version += 1
 
+    def note(self, at_s: float, problem: str) -> None:
+        """Add an entry about a problem of the live view itself."""
+        self._add(Entry(at_s=at_s, kind="bad", text=" ".join(problem.split())))
+        self.version += 1
+
     def _add(self, entry: Entry | None) -> None:
         if entry is not None:
             self.entries.append(entry)

@@ -7,6 +7,7 @@ Right after a fault they send more, because a failover can be shorter than the p
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from functools import partial
 from math import inf
 
@@ -83,16 +84,21 @@ async def observe(
     now_s: Callable[[], float],
 ) -> None:
     """Observe until cancelled."""
-    async with trio.open_nursery() as nursery:
+    # The clients of a user's system accept calls only from the host of the load.
+    load = nullcontext(host) if topology.system is None else faults.world.client("load", is_load=True)
+    async with load as load_host, trio.open_nursery() as nursery:
         if isinstance(running, Cluster):
             nursery.start_soon(_AdaptiveObserver(host, running.plan, faults, emit=seen.event, now_s=now_s).run)
         else:
             nursery.start_soon(running.observe, host, EventLog(seen.event, now_s), _SYSTEM_POLL_S)
         while True:
             try:
-                await _run_clients(host, running, topology, faults, seen, now_s)
+                await _run_clients(load_host, running, topology, faults, seen, now_s)
             except NotSetUpError as error:
                 host.log("the cluster does not serve the clients of the live view", error=str(error))
+                if topology.system is not None:  # the cause may be in the user's file
+                    seen.note(now_s(), f"The clients cannot start: {error}")
+                    await trio.sleep(_CALM_POLL_S)
 
 
 async def probe(host: Host, running: Running, system: SystemSpec, seen: Observations) -> list[ProbedNode]:
