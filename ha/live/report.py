@@ -27,7 +27,7 @@ def render(topology: Topology, seen: Observations, experiment: str, *, now_s: fl
         "body",
         el(
             "header",
-            el("p", el("b", title), f", {topology.timings_name} timings", class_="title"),
+            el("p", el("b", title), None if topology.system else f", {topology.timings_name} timings", class_="title"),
             el("h1", _finding(seen, span)),
         ),
         el(

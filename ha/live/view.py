@@ -350,7 +350,7 @@ def _controls(topology: Topology, seen: Observations, node: NodeRecord, componen
     part = component if component in node.components and node.role != "load-balancer" else None
     if seen.system is not None:  # its one process is the node
         part = None
-    target = Target(select=node.name, component=part)  # type: ignore[arg-type]
+    target = Target(select=node.name, component=part)
     faults = {
         "Kill": Fault(fault="kill", target=target, at_s=0.0),
         **({"Stop": Fault(fault="stop", target=target, at_s=0.0)} if part or seen.system else {}),

@@ -214,7 +214,8 @@ def _system_lanes(events: Sequence[Event], span: Span, faults: Sequence[FaultRec
             roles[role].append(_leadership(at_s, leaders.get(role, [])))
         for node, status in found.items():
             nodes.setdefault(node, []).append(_node_state(at_s, node, status))
-    return [LaneGroup("Leader", _lanes(roles, span)), LaneGroup(_NODES, _lanes(nodes, span))] if nodes else []
+    groups = (("Leader", roles), (_NODES, nodes))  # not folded: a leader that ignores a fault never changes
+    return [LaneGroup(heading, _lanes(lanes, span), folds=False) for heading, lanes in groups if nodes]
 
 
 def _leadership(at_s: float, leaders: Sequence[str]) -> Change:

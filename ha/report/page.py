@@ -177,7 +177,7 @@ def _lost_writes(result: Result) -> tuple[str, str]:
     lost = result.checks.lost_writes
     if write is None or lost is None or not text.counts_lost_writes(result):
         return "—", "not checked"
-    return text.count(lost), f"of {text.count(write.ok)} acknowledged"
+    return text.count(lost), "from the set" if result.system else f"of {text.count(write.ok)} acknowledged"
 
 
 def _p99(value: float | None) -> str:

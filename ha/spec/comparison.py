@@ -219,7 +219,9 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return problems.found[0].message if problems.found else None
 
     def check(self, present: Mapping[str, int], report: Report, /) -> None:
-        report_duplicates([shape.name for shape in self.shapes], "of", "topology", report)
+        report_duplicates(
+            [shape.name for shape in self.shapes], "of", "name" if self.of_systems else "topology", report
+        )
         report_duplicates([failure.title for failure in self.failures], "failures", "title", report, field=".title")
         check_workload_fields(self.workloads, "workloads", present, report)
         if not any("write" in WORKLOADS[one.type].operations for one in self.workloads):

@@ -48,7 +48,8 @@ def _own_experiments(scenarios: Sequence[Scenario]) -> Iterator[tuple[str, Exper
         system, experiment = scenario.topology.system, scenario.experiment
         assert system is not None
         if experiment.faults not in (*seen, default_experiment(system).faults):
-            yield f"The experiment of {system.name}", replace(experiment, name=f"experiment-{len(seen)}")
+            claim = f"The promises hold under the faults of {system.name}'s experiment."
+            yield f"The experiment of {system.name}", replace(experiment, name=f"experiment-{len(seen)}", claim=claim)
             seen.append(experiment.faults)
 
 
