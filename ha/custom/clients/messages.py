@@ -21,6 +21,8 @@ class Response(msgspec.Struct, frozen=True):
     outcome: Outcome
     value: Any = None
     error: str | None = None
+    is_reusable: bool = False
+    """After an unknown outcome: the client has no state, so a new one would only cost a process."""
 
 
 def encode(message: Call | Response) -> bytes:

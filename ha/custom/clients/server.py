@@ -49,7 +49,7 @@ class _Instance:
             text = f"{type(error).__name__}: {_one_line(error)}"
             is_expected = ":" not in self._name or isinstance(error, OSError)
             sys.stderr.write(f"{call.method}: {text}\n" if is_expected else traceback.format_exc())
-            return Response("info", error=text)
+            return Response("info", error=text, is_reusable=self._name == "http")
 
     def _perform(self, call: Call) -> object:
         if call.method == OPEN:

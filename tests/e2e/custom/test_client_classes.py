@@ -1,6 +1,6 @@
 import sys
 from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
 
@@ -117,10 +117,15 @@ def test_a_class_needs_the_methods_of_its_promises(methods, promise, message):
 
 @contextmanager
 def http_server(ip):
-    """Stores values. A key that is a number is the status of the response."""
+    """Stores values. A key that is a number is the status of the response.
+
+    It has one thread, keeps connections alive unless the client closes them, and sends no Content-Length.
+    """
     values = {}
 
     class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
         def do_GET(self):
             key = Path(self.path).name
             self.send_response(int(key) if key.isdecimal() else 200 if key in values else 404)
@@ -132,7 +137,7 @@ def http_server(ip):
             values[Path(self.path).name] = self.rfile.read(int(self.headers["Content-Length"]))
             self.do_GET()
 
-    with ThreadingHTTPServer((ip, 8000), Handler) as server:
+    with HTTPServer((ip, 8000), Handler) as server:
         Thread(target=server.serve_forever, args=[0.01]).start()
         try:
             yield
@@ -149,4 +154,13 @@ async def test_http_takes_only_2xx_and_404_of_a_read_for_a_response(ip):
             assert await session.call("write", "x", "a value\n") == Response("ok")
             assert await session.call("read", "x") == Response("ok", "a value\n")
             for call in [("read", "307"), ("read", "503"), ("write", "404", "v"), ("write", "409", "v")]:
-                assert (await session.call(*call)).outcome == "info"
+                response = await session.call(*call)
+                assert (response.outcome, response.is_reusable) == ("info", True)
+            assert (await session.call("read", "200")).outcome == "info"  # as if the server died before the body
+
+
+async def test_an_idle_http_client_does_not_block_a_server_with_one_thread(ip):
+    async with sessions(ip, system_of("http", port=8000, read="GET /kv/{key}", write="POST /kv/{key}")) as new:
+        with http_server(ip):
+            assert await new().call("write", "x", "a") == Response("ok")
+            assert await new().call("read", "x") == Response("ok", "a")
