@@ -33,8 +33,8 @@ class RunningSystem:
 
     credentials: Mapping[int, Credentials] = {}
 
-    def __init__(self, world: RealWorld, system: SystemSpec, *, disk_faults: bool) -> None:
-        self._system = system
+    def __init__(self, world: RealWorld, system: SystemSpec, *, disk_faults: bool, counts_lateness: bool) -> None:
+        self._system, self._counts_lateness = system, counts_lateness
         self._scopes = {node: scope_of(world, system, node) for node in system.node_roles}
         plans = {node: plan_node(scope, disk_faults=disk_faults) for node, scope in self._scopes.items()}
         self._nodes = SystemSupervisor(world, system, plans)
@@ -54,7 +54,8 @@ class RunningSystem:
             async with self._nodes.world.client("leaders") as host:  # faults may cut off the host of the load
                 return await self.view(host).claimants(role)
 
-        return workloads.driver(context, workloads.Deployment(self._nodes.world, self._system, leaders))
+        deployment = workloads.Deployment(self._nodes.world, self._system, leaders, self._counts_lateness)
+        return workloads.driver(context, deployment)
 
     async def observe(self, host: Host, log: EventLog, poll_s: float) -> None:
         await self.view(host).observe(log, poll_s)
@@ -124,7 +125,8 @@ class _Custom:
         assert topology.system is not None, "see ha.systems"
         assert isinstance(world, RealWorld), "ha.spec refuses to simulate a user's programs"
         disk_faults = experiments is None or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults)
-        return RunningSystem(world, topology.system, disk_faults=disk_faults)
+        counts_lateness = any(map(workloads.requires_rate, experiments or ()))
+        return RunningSystem(world, topology.system, disk_faults=disk_faults, counts_lateness=counts_lateness)
 
     def instrument(
         self,

@@ -9,13 +9,14 @@ list_append  transactions on lists
 
 from collections.abc import Callable, Mapping
 
+from ha.custom.workloads.base import requires_rate
 from ha.custom.workloads.elements import SetDriver
 from ha.custom.workloads.list_append import ListAppendDriver
 from ha.custom.workloads.register import RegisterDriver
 from ha.custom.workloads.sessions import PROGRAM, Deployment
 from ha.workload import Context, Driver
 
-__all__ = ["PROGRAM", "Deployment", "driver"]
+__all__ = ["PROGRAM", "Deployment", "driver", "requires_rate"]
 
 _DRIVERS: Mapping[str, Callable[[Context, Deployment], Driver]] = {
     "register": RegisterDriver,

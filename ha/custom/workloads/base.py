@@ -20,6 +20,8 @@ from ha.concurrency import gather
 from ha.custom.clients.messages import Response
 from ha.custom.workloads.sessions import Deployment, Session, start_server
 from ha.history import Operation
+from ha.spec import Experiment
+from ha.spec.comparison import SettlingExperiment
 from ha.workload import Arrivals, Context, Driver, NotSetUpError
 from ha.workload.pacing import Backoff
 from ha.workload.recorder import Reply
@@ -29,6 +31,15 @@ _SET_UP_S = 20.0
 """The system is ready by then. A client that is broken should not keep its author waiting for long."""
 _SET_UP_CALL_S = 5.0
 """Creating a table or a stream takes longer than a write."""
+
+
+def requires_rate(experiment: Experiment) -> bool:
+    """Report whether the system must keep up with the rate, because the experiment limits or compares its service.
+
+    Otherwise the rate is a ceiling. Behind a slower system the queue only grows, and every request would count as slow.
+    """
+    expect = experiment.expect
+    return bool(expect.degradation or expect.unavailability) or isinstance(experiment, SettlingExperiment)
 
 
 class SystemDriver(Driver):
@@ -64,7 +75,8 @@ class SystemDriver(Driver):
         async def work(session: Session) -> None:
             backoff = Backoff(self._random)
             while await arrivals.wait(until):
-                if is_failed(await self._turn(session, arrivals.lateness_s)):
+                late_s = arrivals.lateness_s if self._deployment.counts_lateness else 0.0
+                if is_failed(await self._turn(session, late_s)):
                     await backoff.pause(until)
                 else:
                     backoff.reset()

@@ -5,6 +5,7 @@ acknowledged write one of these reads the key at once, on another node. These re
 
 A write of unknown outcome may take effect at any later time, which makes the search for an order harder. So a key is
 retired after a few of them. Nothing overwrites a retired key, and the final reads show whether it kept its value.
+After an outage, all keys in use may be new. So reads also return to the key of the last acknowledged write.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ class RegisterDriver(SystemDriver):
         super().__init__(context, deployment)
         self._keys: list[_Key] = []
         self._active = [self._new_key() for _ in range(context.spec.keys)]
+        self._last_acknowledged: _Key | None = None
         self._has_written: set[int] = set()
         """The clients whose last operation was a write."""
         self._idle: dict[str, trio.MemorySendChannel[str]] = {}
@@ -61,6 +63,8 @@ class RegisterDriver(SystemDriver):
         key = self._random.choice(self._active)
         self._has_written ^= {session.number}
         if session.number not in self._has_written:
+            if not key.is_acknowledged and self._last_acknowledged is not None:
+                key = self._random.choice([key, self._last_acknowledged])
             return await self._read(session, key.name, late_s)
         value = f"value-{next(self._values)}"
         begun = self._begin_write(session, key.name, value, late_s)
@@ -70,7 +74,7 @@ class RegisterDriver(SystemDriver):
         if key in self._active and (key.unknown >= _UNKNOWN_MAX or key.writes >= _WRITES_MAX):
             self._active[self._active.index(key)] = self._new_key()
         if write.outcome == "ok":
-            key.is_acknowledged = True
+            key.is_acknowledged, self._last_acknowledged = True, key
             if others := [node for node in self._idle if node != session.node]:
                 self._idle.pop(others[0]).send_nowait(key.name)
         return write

@@ -27,11 +27,15 @@ _POLL_S = 0.05
 
 
 class Deployment(NamedTuple):
-    """The running system. `leaders` returns the nodes that claim to lead now."""
+    """The running system. `leaders` returns the nodes that claim to lead now.
+
+    `counts_lateness`: the time that a request waits for a free client counts as part of its latency.
+    """
 
     world: World
     system: SystemSpec
     leaders: Callable[[], Awaitable[list[str]]]
+    counts_lateness: bool = False
 
     @property
     def server(self) -> Address:
@@ -115,7 +119,7 @@ class Session:
         if method in ("set_up", "close") and method not in self.methods:
             return Response("ok")
         response = await self._exchange(Call(method, arguments), timeout_s)
-        if response.outcome == "info":
+        if response.outcome == "info" and not response.is_reusable:
             await self.kill()
         return response
 

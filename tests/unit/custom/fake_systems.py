@@ -14,7 +14,7 @@ from ha.client import ConflictError, DefiniteError
 from ha.concurrency import background
 from ha.custom.clients.messages import OPEN, Call, Response, encode
 from ha.custom.promises import CHECKERS
-from ha.custom.workloads import Deployment, driver
+from ha.custom.workloads import Deployment, driver, requires_rate
 from ha.experiment.judge import judge
 from ha.experiment.recording import Recording
 from ha.experiment.run import Observed
@@ -97,7 +97,7 @@ async def _serve(store, stream):
         return  # the client timed out
 
 
-def _deployment(store, system, nursery):
+def _deployment(store, scenario, nursery):
     async def dial(address):
         ours, theirs = trio.testing.memory_stream_pair()
         nursery.start_soon(_serve, store, theirs)
@@ -108,7 +108,7 @@ def _deployment(store, system, nursery):
 
     world = SimpleNamespace(address=lambda _: "127.0.0.1", boot=processes, processes=processes)
     host = SimpleNamespace(net=SimpleNamespace(dial=dial), random=Random(1), secret_bytes=bytes)
-    return Deployment(world, system, store.leaders), host
+    return Deployment(world, scenario.topology.system, store.leaders, requires_rate(scenario.experiment)), host
 
 
 def run(store, *promises, events=(), patience_s=15, rate_per_s=15, **experiment):
@@ -125,7 +125,7 @@ def run(store, *promises, events=(), patience_s=15, rate_per_s=15, **experiment)
 async def _run(store, scenario, events, patience_s):
     recording, ticks = Recording(None), count()
     async with background() as nursery:
-        deployment, host = _deployment(store, scenario.topology.system, nursery)
+        deployment, host = _deployment(store, scenario, nursery)
         load = LoadGenerator(
             scenario.experiment.workloads,
             lambda context: driver(context, deployment),

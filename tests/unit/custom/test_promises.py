@@ -1,5 +1,6 @@
 from collections import Counter
 
+import msgspec
 import pytest
 import trio
 
@@ -83,6 +84,38 @@ def test_refusals_of_followers_are_no_outage_and_a_failover_is_measured(refusal)
     assert measured == pytest.approx({"raft_election": 1.4, "first_write": 1.5}, abs=0.2)
     unknown = Counter(o.key for o in done.operations if o.type == "write" and o.outcome == "info")
     assert max(unknown.values(), default=0) <= 8 + 6
+
+
+def test_a_value_that_is_missing_only_right_after_an_outage_is_a_stale_read():
+    class ColdStart(Store):
+        """Unknown writes retire every key in the outage. Then it serves reads before it has loaded its data."""
+
+        async def enter(self, node, method):
+            if FAULT_S < self.now_s < (3.3 if method == "write" else 3.0):
+                raise OSError("starting")
+
+        def read(self, node, key):
+            return None if 3.0 <= self.now_s < 3.3 else super().read(node, key)
+
+    assert run(ColdStart(), "linearizable", rate_per_s=100).result.convicted_by == ["linearizability"]
+
+
+class Slow(Store):
+    """Six clients get 80 responses a second."""
+
+    async def enter(self, node, method):
+        await trio.sleep(0.073)
+
+
+def test_a_store_that_is_slower_than_the_rate_passes_without_a_degradation():
+    result = run(Slow(), "linearizable", rate_per_s=100).result
+    assert result.verdict == "pass"
+    assert [found.overall_share for found in result.degradation.values()] == [0, 0]
+
+
+def test_a_limit_on_slow_requests_counts_the_wait_for_a_free_client():
+    expect = msgspec.convert({"degradation": {"write": {"longest": {"at_most": 1}}}}, Expect)
+    assert run(Slow(), "linearizable", rate_per_s=100, expect=expect).result.convicted_by == ["availability"]
 
 
 def test_calls_that_hang_block_neither_the_load_nor_its_end():
