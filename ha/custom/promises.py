@@ -19,6 +19,7 @@ from ha.check.violation import Violation
 from ha.custom.workloads.sessions import isolation_of, node_of
 from ha.history import Operation
 from ha.history.calls import Call, to_call
+from ha.history.lists import Append
 from ha.history.result import ShownOperation
 from ha.spec.system import SystemSpec
 
@@ -126,9 +127,15 @@ def isolated(run: RecordedRun) -> Iterator[CheckResult]:
     operations = _of_workload(run.operations, "list-append")
     result = transactions.as_check_result(transactions.check(operations, isolation))
     reason = _too_few(operations, "transactions", "list-append")
-    if not reason and not _of_workload(run.final_reads, "list-append"):
+    if not reason and _has_unread_list(operations, run.final_reads):
         reason = _no_final_read(run, operations)
     yield result._replace(inconclusive_reason=reason or result.inconclusive_reason)
+
+
+def _has_unread_list(operations: Sequence[Operation], final_reads: Sequence[Operation]) -> bool:
+    steps = (step for o in operations if o.outcome == "ok" for step in o.transaction or ())
+    read = {step.key for o in final_reads for step in o.transaction or ()}
+    return any(isinstance(step, Append) and step.key not in read for step in steps)
 
 
 CHECKERS: Sequence[Checker] = (linearizable, durable, isolated)

@@ -197,6 +197,22 @@ def test_what_was_not_observed_is_inconclusive_and_names_the_error(promise, sinc
     assert "out of order" in result.reason
 
 
+def test_a_final_read_of_only_some_lists_is_inconclusive():
+    class OneFinalRead(Store):
+        responses = 1
+
+        def transact(self, node, steps):
+            if self.now_s > LOAD_S and all(element is None for _, element in steps) and node == "server-1":
+                self.responses -= 1
+            if self.responses < 0:
+                raise OSError("out of order")
+            return super().transact(node, steps)
+
+    result = run(OneFinalRead(), "serializable", patience_s=0.5, rate_per_s=100).result
+    assert result.verdict == "inconclusive"
+    assert "out of order" in result.reason
+
+
 def test_a_client_that_always_raises_is_not_set_up():
     with pytest.RaisesGroup(pytest.RaisesExc(NotSetUpError, match="out of order")):
         run(Broken(0), "linearizable", patience_s=0.5)
