@@ -18,6 +18,7 @@ import trio
 from ha.concurrency import background
 from ha.http import Request, Response
 from ha.http import serve as serve_http
+from ha.spec.system import PROBE_COMMAND_TIMEOUT_S
 from ha.world import Host
 from ha.world.real.disk import RealDisk
 from ha.world.real.namespaces.identity import SHARED_MEMORY, become_ordinary_user
@@ -28,7 +29,6 @@ PROGRAM = f"{__name__}:serve"
 DATA = "data"
 SET_UP_MARK = "set-up"
 PROBE_PORT = 64999
-COMMAND_TIMEOUT_S = 5.0
 _CANNOT_EXECUTE = 127
 """The exit code of a shell in that case."""
 
@@ -82,7 +82,7 @@ async def _start_services(host: Host, config: Config, tree: ProcessTree, service
     async def run_probe(request: Request) -> Response:
         if request.path not in config.probes:
             return Response(404)
-        with trio.move_on_after(COMMAND_TIMEOUT_S):
+        with trio.move_on_after(PROBE_COMMAND_TIMEOUT_S):
             try:
                 result = CommandResult(*await tree.capture(config.probes[request.path]))
             except OSError as error:

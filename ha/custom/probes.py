@@ -15,9 +15,9 @@ from urllib.parse import quote
 import msgspec
 import trio
 
-from ha.custom.node import COMMAND_TIMEOUT_S, PROBE_PORT, CommandResult
+from ha.custom.node import PROBE_PORT, CommandResult
 from ha.http import Client, HttpError, Response
-from ha.spec.system import Probe
+from ha.spec.system import PROBE_COMMAND_TIMEOUT_S, Probe
 from ha.world import Address, Dialler
 
 _QUIET_S = 0.05
@@ -37,7 +37,7 @@ class ProbeResult(NamedTuple):
 async def run_probe(net: Dialler, ip: str, probe: Probe, name: str, timeout_s: float) -> ProbeResult:
     """Run an expanded probe. `name`: ready or leader. `timeout_s` does not apply to a command."""
     if probe.command is not None:
-        what, timeout_s = f"the {name} command", COMMAND_TIMEOUT_S
+        what, timeout_s = f"the {name} command", PROBE_COMMAND_TIMEOUT_S
     else:
         what = f"port {probe.tcp}" if probe.http is None else f"GET {probe.http}"
     result = ProbeResult(None, f"no response within {timeout_s:g} s")

@@ -17,7 +17,6 @@ from ha.spec.templates import Scope
 from ha.system import EventLog, NoLeaderSeenError
 from ha.world import Host
 
-_TIMEOUT_MIN_S = 1.0
 _LEADER_WITHIN_S = 10.0
 _LEADER_PERIOD_S, _READY_PERIOD_S, _COMMAND_PERIOD_S = 0.1, 0.25, 0.5
 """The shortest pauses between two probes of a node. They must not load the system."""
@@ -127,7 +126,7 @@ class View:
             with supervisor.until_held(node):
                 if probe is None:
                     return await self._runs_steadily(node)
-                timeout_s = max(_TIMEOUT_MIN_S, self._system.client.timeout_s)
+                timeout_s = self._system.probe_timeout_s(probe)
                 return await run_probe(
                     self._host.net, scope.addresses[node], expand_probe(probe, scope), name, timeout_s
                 )

@@ -275,7 +275,7 @@ class SystemRecord(msgspec.Struct, frozen=True, kw_only=True):
     leader_role: str | None
     """The role of the target ``leader``. None: no role has a leader."""
     timeout_s: float
-    """Of a call of a client. A probe may take as long."""
+    """Of the slowest leader probe. A claim to lead may be outdated for this long."""
 
     @classmethod
     def of(cls, topology: Topology) -> SystemRecord | None:
@@ -288,7 +288,7 @@ class SystemRecord(msgspec.Struct, frozen=True, kw_only=True):
             client=spec.client.type,
             client_role=spec.client_role,
             leader_role=spec.leader_role,
-            timeout_s=spec.client.timeout_s,
+            timeout_s=max((spec.probe_timeout_s(one.leader) for one in spec.roles.values() if one.leader), default=0.0),
         )
 
 

@@ -14,7 +14,7 @@ from ha.history.result import FaultRecord, Run, Window
 from ha.report.observed import halted_windows
 from ha.report.text import enumeration, seconds
 
-_PROBE_TIMEOUT_S_MIN, _PROBE_PAUSE_S_MAX = 1.0, 0.5
+_PROBE_PAUSE_S_MAX = 0.5
 
 
 class NodeStatus(NamedTuple):
@@ -85,7 +85,7 @@ def rivalries(run: Run) -> list[Rivalry]:
     """
     if run.result.system is None:
         return []
-    stale_s = max(_PROBE_TIMEOUT_S_MIN, run.result.system.timeout_s) + _PROBE_PAUSE_S_MAX
+    stale_s = run.result.system.timeout_s + _PROBE_PAUSE_S_MAX
     found: list[Rivalry] = []
     since_s: dict[tuple[str, ...], float] = {}
     end_s = max((event.at_s for event in run.events), default=0.0)

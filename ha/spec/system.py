@@ -23,6 +23,9 @@ Promise: TypeAlias = Literal["linearizable", "durable", "serializable", "snapsho
 StopSignal: TypeAlias = Literal["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGKILL"]
 RestartPolicy: TypeAlias = Literal["always", "on-failure", "never"]
 
+PROBE_COMMAND_TIMEOUT_S = 5.0
+_PROBE_TIMEOUT_MIN_S = 1.0
+
 
 class PromiseKind(NamedTuple):
     workload: WorkloadType
@@ -201,6 +204,11 @@ class SystemSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     def workload_types(self) -> list[WorkloadType]:
         """The workloads that test the promises."""
         return list(dict.fromkeys(PROMISES[promise].workload for promise in self.promises))
+
+    def probe_timeout_s(self, probe: Probe) -> float:
+        if probe.command is not None:
+            return PROBE_COMMAND_TIMEOUT_S
+        return max(_PROBE_TIMEOUT_MIN_S, self.client.timeout_s)
 
     def ready_probe(self, role: str) -> Probe | None:
         """Return the probe of a role, or its default. None: a node is ready while its process runs."""

@@ -65,6 +65,12 @@ def test_an_overlap_that_one_probe_explains_is_not_named():
     assert rivalries(replace(run, events=[*run.events, handover])) == []
 
 
+def test_a_leader_command_that_hangs_explains_a_longer_overlap():
+    run, role = system_run(), {"count": 3, "command": ["true"], "leader": {"command": ["true"]}}
+    record = SystemRecord.of(system(roles={"server": role}))
+    assert rivalries(replace(run, result=replace(run.result, system=record))) == []
+
+
 def test_only_claims_count_as_checks():
     run = system_run(promises=["serializable"])
     assert text.checks(run.result) == []
