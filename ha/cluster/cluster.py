@@ -125,11 +125,6 @@ class Cluster(Supervisor):
         self._without_proxy = plan.kubernetes_nodes
         """The nodes on which kube-proxy has not been seen yet."""
 
-    @classmethod
-    def deploy(cls, world: World, topology: Topology, name: str, experiments: Sequence[Experiment] | None) -> Cluster:
-        """See `ha.system.System`."""
-        return cls(world, plan_cluster(world, topology, name, experiments), experiments)
-
     def exit_cause(self, node: str, end: ProcessExit) -> str | None:
         is_component = node in self.nodes and end.name in self.nodes[node].components
         return self._exit_causes.find(node, end) if is_component else None

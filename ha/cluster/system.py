@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 
-from ha.cluster.cluster import Cluster
+from ha.cluster.cluster import Cluster, plan_cluster
 from ha.cluster.hiccups import hiccups
 from ha.cluster.invariants import CHECKERS, has_monitors
 from ha.cluster.monitors import monitored
@@ -20,7 +20,7 @@ from ha.world import Random, World
 def deploy(world: World, topology: Topology, name: str, experiments: Sequence[Experiment] | None) -> Cluster:
     """See `ha.system.System`."""
     if not topology.programs:
-        return Cluster.deploy(world, topology, name, experiments)
+        return Cluster(world, plan_cluster(world, topology, name, experiments), experiments)
     from ha.cluster.programs import ClusterWithPrograms  # noqa: PLC0415  (it imports the real world)
 
     return ClusterWithPrograms(world, topology, name, experiments)
