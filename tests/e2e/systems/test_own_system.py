@@ -99,7 +99,7 @@ def test_a_correct_server_passes(tmp_path):
     experiment = {
         "duration": "5s",
         "workloads": [{"type": "register", "clients": 3, "rate": 20}],
-        "faults": [{"fault": "kill", "target": "leader", "at": "1s", "for": "1s"}],
+        "faults": [{"fault": "kill", "target": "leader", "at": "2s", "for": "1s"}],
     }
     file = write_system(tmp_path, {"count": 3, "leader": LEADER}, experiment=experiment)
     result = passing_run(file, tmp_path / "run", seed=7)
@@ -148,7 +148,8 @@ async def test_faults_of_processes_reach_a_daemon(tmp_path):
         assert len(lab.states()) == 2
         assert (await PauseAction(node).inject(lab.supervisor))["descendants"] == 2
         assert set(lab.states().values()) <= {"T", "D"}
-        await until(lambda: [one for one in lab.events if isinstance(one, NodeReady)][-1].reason == "it is paused")
+        await until(lambda: [one for one in lab.events if isinstance(one, NodeReady)][-1].ready is False)
+        assert await lab.running.view(lab.host).unready(["server-1"]) == {"server-1": "it is paused"}
         await PauseAction(node).undo(lab.supervisor)
         assert "T" not in lab.states().values()
 

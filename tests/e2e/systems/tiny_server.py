@@ -62,7 +62,6 @@ if "daemon" in sys.argv[4:]:
     if os.fork() == 0:
         os.setsid()
         if os.fork() == 0:
-            os.nice(19)
             (data / "daemon").write_text("started")
             while True:
                 threading.Event().wait(0 if (data / "spin").exists() else 0.05)
