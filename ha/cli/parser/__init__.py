@@ -46,6 +46,14 @@ _COMMANDS = (
     files.add_install,
 )
 """They add their parsers in the order of the help."""
+_ABBREVIATIONS = {
+    "chaos": {"--d": "--direction", "--j": "--jitter", "--l": "--latency"},
+    "compare": {"--r": "--rounds"},
+    "fuzz": {"--b": "--budget"},
+    "run": {"--r": "--repeat", "--re": "--repeat", "--w": "--world"},
+    "up": {"--n": "--name"},
+}
+"""These worked in a release, and later options would make them ambiguous. The help does not show them."""
 
 
 def parser() -> argparse.ArgumentParser:
@@ -60,6 +68,9 @@ def parser() -> argparse.ArgumentParser:
     commands = root.add_subparsers(title="commands", required=True, metavar="COMMAND", dest="command")
     for add in _COMMANDS:
         add(commands)
+    for name, abbreviations in _ABBREVIATIONS.items():
+        options = commands.choices[name]._option_string_actions  # noqa: SLF001  (argparse has no hidden aliases)
+        options.update({short: options[whole] for short, whole in abbreviations.items()})
     doctor = commands.add_parser("doctor", help="check whether this machine can run clusters")
     doctor.description = "Check the machine, its load and the optional programs. Exit code: 0 clusters can run, 1 not."
     add_json(doctor)
