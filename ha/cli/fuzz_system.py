@@ -29,7 +29,9 @@ from ha.report.text import plural
 from ha.spec import Scenario
 from ha.spec.load import load_scenario
 from ha.spec.problems import Problem, SpecError
+from ha.spec.rules import advice
 from ha.spec.write import dump
+from ha.systems import require_runnable
 
 BUDGET_S = 300.0
 _SIMULATION_OPTIONS = ("jobs", "cluster", "mutant", "engine", "behaviour")
@@ -57,7 +59,7 @@ class _Runs:
         draft.write_text(dump(scenario), encoding="utf-8")
         try:
             done = run_once(scenario, [draft], scenario.seed, parser().parse_args(["run", str(file)]), directory)
-            outcome = outcome_of(done.result, directory)
+            outcome = _outcome_of(done.result, directory)
         except CommandError as error:
             if error.code != errors.INCONCLUSIVE:
                 raise
@@ -88,17 +90,20 @@ class _Runs:
         path.write_text(dump(failure.scenario, comment="\n".join(comment)), encoding="utf-8")
 
 
-def outcome_of(result: Result, directory: Path) -> Outcome:
-    """Return what a run means for the search. A linearizability search that gave up has found nothing."""
-    is_undecided = result.checks.linearizable is None
-    kinds = [kind for kind in result.convicted_by if not (kind == "linearizability" and is_undecided)]
-    verdict = "inconclusive" if result.verdict == "fail" and not kinds else result.verdict
-    return Outcome(verdict=verdict, kinds=kinds, reason=result.reason, directory=str(directory))
+def _outcome_of(result: Result, directory: Path) -> Outcome:
+    """Return what a run means for the search. Some faults may miss, but if all do, the schedule was not tested."""
+    verdict, reason = result.verdict, result.reason
+    if verdict == "pass" and result.faults and not any(fault.attested for fault in result.faults):
+        verdict, reason = "inconclusive", "No fault is attested."
+    return Outcome(verdict=verdict, kinds=result.convicted_by, reason=reason, directory=str(directory))
 
 
 def fuzz_system(arguments: argparse.Namespace, limits: Limits) -> int:
     _refuse_options(arguments)
     base = load_scenario(arguments.topology).scenario
+    require_runnable(base.topology, arguments.topology)
+    for note in advice(base):
+        print(f"ha: note: {note}", file=sys.stderr)
     budget_s = BUDGET_S if arguments.budget is None and arguments.seeds is None else arguments.budget
     limits = msgspec.structs.replace(limits, budget_s=budget_s, shrink_s=budget_s or float("inf"))
     directory = create_run_directory(None, f"fuzz-{base.topology.name}-{limits.first_seed}")

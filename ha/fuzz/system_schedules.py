@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from ha.spec import Expect, Experiment, Fault, FaultName, Scenario, Target, Topology, rules
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.problems import Problems
+from ha.spec.system_rules import untested_promises
 from ha.spec.vocabulary import CLIENTS
 from ha.world import Random
 
@@ -122,4 +123,14 @@ def simpler(scenario: Scenario) -> Iterator[Scenario]:
         if fault.for_s is not None and fault.for_s >= 2 * _SHORTEST_S:
             shorter = replace(fault, for_s=round(fault.for_s / 2, 1))
             variants.append(_with_faults(experiment, [*faults[:i], shorter, *faults[i + 1 :]]))
-    yield from (replace(scenario, experiment=one) for one in variants if _is_valid(scenario.topology, one))
+    for one in variants:
+        if _is_valid(scenario.topology, one):
+            yield replace(scenario, topology=_with_tested_promises(scenario.topology, one), experiment=one)
+
+
+def _with_tested_promises(topology: Topology, experiment: Experiment) -> Topology:
+    """Drop each promise that has no workload. It would keep the scenario from passing after the bug is fixed."""
+    system = topology.system
+    assert system is not None
+    untested = untested_promises(system, experiment)
+    return Topology.of_system(replace(system, promises=[one for one in system.promises if one not in untested]))

@@ -236,4 +236,4 @@ def untested_promises(spec: SystemSpec, run: Experiment) -> list[str]:
 def advice(spec: SystemSpec, run: Experiment) -> list[str]:
     """Return notes for the author of a valid experiment."""
     untested = untested_promises(spec, run)
-    return [f"{run.name} has no workload for the promise {name}, so it is not checked" for name in untested]
+    return [f"{run.name} has no workload for the promise {name}, so no run can pass" for name in untested]

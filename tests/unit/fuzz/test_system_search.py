@@ -1,6 +1,7 @@
 """The search in a System, with a function in place of real runs."""
 
 import json
+import re
 from collections.abc import Callable
 from itertools import count, cycle
 from pathlib import Path
@@ -79,6 +80,7 @@ def test_a_failure_shrinks_to_its_cause(base: Scenario) -> None:
     (fault,), (workload,) = failure.scenario.experiment.faults, failure.scenario.experiment.workloads
     assert (fault.fault, fault.at_s, workload.type) == ("partition", 2, "set")
     assert 3 <= fault.for_s < 6
+    assert failure.scenario.topology.system.promises == ["durable"]
     assert (failure.failed, len(failure.repeats)) == (5, 5)
 
 
@@ -100,25 +102,40 @@ def test_shrinking_has_a_time_limit_and_only_the_first_of_a_kind_gets_it(base: S
 
 
 @pytest.mark.parametrize(
-    ("linearizable", "runs", "code", "repeats"),
-    [(False, 99, errors.FAILED, 5), (False, 1, errors.INTERRUPTED, 0), (None, 99, errors.INCONCLUSIVE, None)],
-    ids=["violation", "ctrl-c", "undecided"],
+    ("verdict", "attested", "runs", "code", "repeats"),
+    [
+        ("fail", False, 99, errors.FAILED, 5),
+        ("fail", True, 1, errors.INTERRUPTED, 0),
+        ("pass", True, 99, errors.OK, None),
+        ("pass", False, 99, errors.INCONCLUSIVE, None),
+    ],
+    ids=["violation", "ctrl-c", "pass", "every fault missed"],
 )
 @pytest.mark.usefixtures("base")
 def test_the_command_saves_a_violation(
-    tmp_path: Path, monkeypatch, capsys, *, linearizable: bool | None, runs: int, code: int, repeats: int | None
+    tmp_path: Path, monkeypatch, capsys, *, verdict: str, attested: bool, runs: int, code: int, repeats: int | None
 ) -> None:
     def run_once(_spec: Scenario, _files: object, _seed: int, _arguments: object, directory: Path) -> object:
         if int(directory.name) > runs:
             raise CommandError("interrupted", errors.INTERRUPTED)
         directory.mkdir()
-        checks = SimpleNamespace(linearizable=linearizable)
-        result = SimpleNamespace(verdict="fail", convicted_by=["linearizability"], reason="Stale.", checks=checks)
+        faults = [SimpleNamespace(attested=False), SimpleNamespace(attested=attested)]
+        kinds = ["linearizability"] if verdict == "fail" else []
+        result = SimpleNamespace(verdict=verdict, convicted_by=kinds, reason="Stale.", faults=faults)
         return SimpleNamespace(result=result)
 
     monkeypatch.setattr("ha.cli.fuzz_system.run_once", run_once)
+    monkeypatch.setattr("ha.cli.fuzz_system.require_runnable", lambda topology, _: topology)
     monkeypatch.chdir(tmp_path)
     assert main(["fuzz", "s.yaml", "--seed", "1", "--seeds", "1", "--json"]) == code
     failures = json.loads(capsys.readouterr().out)["failures"]
     expected = [] if repeats is None else [(repeats, repeats, 1)]
     assert [(one["failed"], one["runs"], scenario(one["repro"]).seed) for one in failures] == expected
+
+
+def test_a_bad_client_class_is_refused_before_any_run(tmp_path: Path, monkeypatch, capsys) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("s.yaml").write_text(re.sub(r"client: .*", "client: {type: 'absent:Client'}", SYSTEM))
+    assert main(["fuzz", "s.yaml", "--seeds", "1"]) == errors.BAD_INPUT
+    assert "s.yaml: client.type: cannot import absent" in capsys.readouterr().err
+    assert not Path("runs").exists()
