@@ -17,7 +17,7 @@ OWN_TOPOLOGY = "(the topology of the scenario)"
 """The `topologies` of an experiment that a Scenario contains without any."""
 
 
-def complete_topology(topology: Topology, node: parse.Node, file: Path) -> Topology:
+def complete_topology(topology: Topology, node: parse.Node, file: Path, report: Report) -> Topology:
     """Return the topology with absolute paths and the name of its timings. `node`: its text in the file."""
 
     def absolute(path: str | None) -> str | None:
@@ -28,18 +28,26 @@ def complete_topology(topology: Topology, node: parse.Node, file: Path) -> Topol
         etcd=replace(topology.etcd, binary=absolute(topology.etcd.binary)),
         load_balancer=replace(topology.load_balancer, binary=absolute(topology.load_balancer.binary)),
         control_plane=replace(topology.control_plane, directory=absolute(topology.control_plane.directory)),
-        programs=[replace(one, here=str(file.parent.absolute() / one.here)) for one in topology.programs],
+        programs=[
+            replace(one, here=_folder(one.here, file, f"programs[{i}].here", report))
+            for i, one in enumerate(topology.programs)
+        ],
         timings_name=_timings_name(node),
     )
 
 
 def complete_system(system: SystemSpec, file: Path, report: Report) -> Topology:
     """Return the topology of a system, with an absolute `here`."""
+    return Topology.of_system(replace(system, here=_folder(system.here, file, "here", report)))
+
+
+def _folder(name: str, file: Path, field: str, report: Report) -> str:
+    """Return the absolute path of a folder that `file` names, or report that it does not exist."""
     with suppress(OSError):  # a name that no folder can have
-        if (here := file.parent / system.here).is_dir():
-            return Topology.of_system(replace(system, here=str(here.resolve())))
-    report("here", f"no such folder: {system.here!r}", allowed="the folder with the files of the system")
-    return Topology.of_system(system)
+        if (folder := file.parent / name).is_dir():
+            return str(folder.resolve())
+    report(field, f"no such folder: {name!r}", allowed="the folder with the files of your program")
+    return name
 
 
 def _timings_name(root: parse.Node) -> TimingsName:

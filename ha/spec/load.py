@@ -300,7 +300,7 @@ class _FileLoader:
             return None
         rules.topology(topology, self._problems.report)
         topology = with_manifests(topology, self._path, self._problems, ROOT)
-        return implied.complete_topology(topology, self._root, self._path)
+        return implied.complete_topology(topology, self._root, self._path, self._problems.report)
 
     def _system(self) -> Topology | None:
         file = convert(self._root, SystemFile, self._problems, header=_HEADER)
@@ -354,7 +354,7 @@ class _FileLoader:
             rules.topology(file.topology, report := self._problems.within("topology"))
             inline = with_manifests(file.topology, self._path, self._problems, "topology")
             topology: Topology | None = (
-                implied.complete_topology(inline, root.entries["topology"].value, self._path)
+                implied.complete_topology(inline, root.entries["topology"].value, self._path, report)
                 if file.topology.system is None
                 else implied.complete_system(file.topology.system, self._path, report)
             )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -51,7 +52,10 @@ def read_manifests(paths: Sequence[str]) -> list[Manifest]:
             try:
                 for line, document in _documents(file):
                     for found in _objects(str(file), line, document, ""):
-                        manifests.append(found) if isinstance(found, Manifest) else problems.append(found)
+                        if isinstance(found, Manifest):
+                            manifests.append(found)
+                        else:
+                            problems.append(found)
             except SpecError as error:
                 problems.extend(error.problems)
         if before == (len(manifests), len(problems)):
@@ -63,9 +67,10 @@ def read_manifests(paths: Sequence[str]) -> list[Manifest]:
 
 
 def _files(path: Path) -> list[Path]:
-    if not path.is_dir():
-        return [path]
-    return sorted(file for file in path.glob("[!.]*") if file.suffix.lower() in _SUFFIXES and not file.is_dir())
+    with suppress(OSError):  # reading the path reports it
+        if path.is_dir():
+            return sorted(one for one in path.glob("[!.]*") if one.suffix.lower() in _SUFFIXES and not one.is_dir())
+    return [path]
 
 
 class _Loader(yaml.CSafeLoader):

@@ -73,6 +73,11 @@ def test_bad_manifest(tmp_path: Path, text: str, field: str, words: str) -> None
     assert (problem.file, problem.field, words in str(problem)) == (str(file), field, True)
 
 
+def test_a_name_that_is_too_long_is_bad_input(tmp_path: Path) -> None:
+    with pytest.raises(SpecError, match="cannot be read"):
+        read_manifests([str(tmp_path / ("a" * 300))])
+
+
 def test_paths_are_relative_to_the_experiment_and_survive_saving(tmp_path: Path) -> None:
     (file := tmp_path / "e.yaml").write_text(EXPERIMENT % "single-node")
     with pytest.raises(SpecError, match=r"e.yaml:9: manifests\[0\]: 'deploy' is not valid.*\n.*no such file"):

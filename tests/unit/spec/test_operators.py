@@ -52,6 +52,8 @@ def test_a_program_is_a_target_and_a_component_of_its_nodes(tmp_path: Path) -> N
         ("{name: op-leader, command: [x]}", "", "topology.programs[0].name"),
         (f"{PROGRAM}, {PROGRAM}", "", "topology.programs[1].name"),
         ("{name: op, command: [x], count: 4}", "", "topology.programs[0].count"),
+        ("{name: op, command: [x], here: nowhere}", "", "topology.programs[0].here"),
+        ('{name: op, command: [x], here: "a\\0b"}', "", "topology.programs[0].here"),
         ("{name: op, command: x y}", "", "topology.programs[0].command"),
         ("{name: op, command: [x, '{hree}']}", "", "topology.programs[0].command[1]"),
         ("{name: op, command: [x], ready: {http: /healthz}}", "", "topology.programs[0].ready.http"),
