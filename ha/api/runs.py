@@ -9,6 +9,7 @@ import msgspec
 
 from ha.api import FINISHED
 from ha.api.command import new_directory, short_name, start, to_words
+from ha.cli.escaping import escape
 from ha.history import result
 from ha.spec.vocabulary import (
     Behaviour,
@@ -42,7 +43,7 @@ class Result(result.Result, frozen=True, kw_only=True):
 
     def __str__(self) -> str:
         headline = f"{self.experiment} on {self.topology}: {self.verdict}: {self.reason}"
-        return f"{headline}\n  report: {self.report}\n  repeat: {self.repeat}"
+        return escape(f"{headline}\n  report: {self.report}\n  repeat: {self.repeat}")
 
     def __repr__(self) -> str:
         return f"<ha.Result {self.verdict}: {self.run_dir}>"

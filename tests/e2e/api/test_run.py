@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from pathlib import Path
 
 import msgspec
@@ -9,6 +10,7 @@ import pytest
 import ha
 from ha.cli.main import main
 from ha.report.directory import load
+from tests.unit.spec.conftest import SYSTEM
 
 EXPERIMENT = """\
 apiVersion: ha/v1
@@ -40,6 +42,7 @@ def test_failed_run_is_returned_and_explains_itself() -> None:
     with pytest.raises(AssertionError):
         msgspec.structs.replace(result, verdict="inconclusive").assert_passed()
     msgspec.structs.replace(result, verdict="pass").assert_passed()
+    assert "\x1b" not in str(msgspec.structs.replace(result, reason="The client raised \x1b[2J."))
 
 
 def test_bad_input_has_the_message_of_the_command(capsys: pytest.CaptureFixture[str]) -> None:
@@ -50,3 +53,11 @@ def test_bad_input_has_the_message_of_the_command(capsys: pytest.CaptureFixture[
     with pytest.raises(ha.BadInputError, match=r"^argument --world: invalid choice: 'moon'"):
         ha.run("etcd-3", world="moon")
     assert list(Path("runs").iterdir()) == []
+
+
+def test_a_bad_client_class_is_bad_input() -> None:
+    Path("s.yaml").write_text(re.sub(r"client: .*", "client: {type: 'absent:Client'}", SYSTEM))
+    with pytest.raises(ha.BadInputError, match="cannot import absent"):
+        ha.run("s.yaml")
+    with pytest.raises(ha.BadInputError, match="cannot import absent"), ha.up("s.yaml"):
+        pass

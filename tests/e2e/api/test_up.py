@@ -55,7 +55,8 @@ def test_life_of_a_cluster(topology: Path, state: Path, capsys: pytest.CaptureFi
 
 
 def _use_from_python(cluster: ha.Cluster) -> None:
-    assert cluster.wait_healthy().leader == cluster.leader() == "etcd-1"
+    assert cluster.wait_healthy().leader == "etcd-1"
+    assert next(filter(None, (cluster.leader() for _ in range(60)))) == "etcd-1"  # a query may time out
     assert cluster.addresses["etcd-1"] in cluster.environment["ETCDCTL_ENDPOINTS"]
     with pytest.raises(ha.Error, match="no API server"):
         _ = cluster.kubeconfig
