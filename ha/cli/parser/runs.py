@@ -31,12 +31,14 @@ def add_run(commands: Commands) -> None:
         description="Build the cluster of a topology, start clients, inject the faults of an experiment, check the "
         "recorded history, and write a report. Exit code: 0 passed, 1 failed, 2 bad input, 3 inconclusive.",
     )
-    parser.add_argument("file", help="a topology, experiment or scenario: a file or a catalogue name (see ha list)")
+    parser.add_argument(
+        "file", help="a topology, system, experiment or scenario: a file or a catalogue name (see ha list)"
+    )
     parser.add_argument(
         "--chaos",
         metavar="FILE",
-        help="the experiment (default: the scenario's; for a topology, kill-etcd-leader, or cold-restart with fewer "
-        "than three etcd members; for etcd alone, store-kill-leader or store-cold-restart)",
+        help="the experiment (default: that of the scenario or system; for a topology, kill-etcd-leader, or "
+        "cold-restart with fewer than three etcd members; for etcd alone, store-kill-leader or store-cold-restart)",
     )
     parser.add_argument(
         "--world",
