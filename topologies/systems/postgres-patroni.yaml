@@ -22,7 +22,7 @@ roles:
         etcd3: {hosts: "{peers.etcd|{address}:2379}"}
         watchdog: {mode: "off"}
         bootstrap:
-          initdb: [no-sync, {wal-segsize: 1}] # quick and small
+          initdb: [no-sync, {wal-segsize: "1"}] # quick and small
           dcs:
             # The defaults are 30, 10 and 10 seconds.
             ttl: 20
