@@ -85,13 +85,15 @@ def durable(run: RecordedRun) -> Iterator[CheckResult]:
     final = {o.key: o for o in _of_workload(run.final_reads, "set")}
     lost = [o for o in acknowledged if o.key in final and final[o.key].value is None]
     summary = f"{len(lost)} of {len(acknowledged)} acknowledged writes lost"
-    result = CheckResult("durability", "every acknowledged write is there in the end", [], summary=summary)
+    result = CheckResult("durability", "the writes are durable", [], summary=summary)
     if lost:
-        nodes = ", ".join(sorted({node_of(system, o.client) for o in lost}))
+        nodes = sorted({node_of(system, o.client) for o in lost})
+        is_everywhere = len(nodes) == system.roles[system.client_role].count
+        writers = "" if is_everywhere else f" by the clients of {', '.join(nodes)}"
         first_s, last_s = min(map(_acknowledged_s, lost)), max(map(_acknowledged_s, lost))
         read = final[lost[0].key]
         yield result._replace(
-            summary=f"{summary}, written from {first_s:.1f} s to {last_s:.1f} s by the clients of {nodes}",
+            summary=f"{summary}, written from {first_s:.1f} s to {last_s:.1f} s{writers}",
             violations=[_lost_write(system, write, read) for write in lost],
             counterexample=[
                 *(_show(system, write) for write in lost[:_SHOWN_WRITES]),
