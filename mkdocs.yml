@@ -32,6 +32,7 @@ nav:
       - Upgrade: how-to/upgrade.md
       - Test your own system: how-to/own-system.md
       - Clients and promises: how-to/clients.md
+      - Run the example systems: how-to/example-systems.md
       - Test your operator and your manifests: how-to/operators.md
       - Watch a cluster, and break it: how-to/live.md
       - Keep your system running: how-to/keep-a-system.md
