@@ -107,7 +107,8 @@ def _duration(
     at_s = max(windows, key=lambda window: window.length_s).start_s if windows else None
     text = none or f"{seen_s:.3f} s"
     if is_open:
-        return _Measured(seen_s, inf, f"{text} or more: the load ended before it did", at_s)
+        which = "it" if not windows or windows[-1].start_s == at_s else "a later one"
+        return _Measured(seen_s, inf, f"{text} or more: the load ended before {which} did", at_s)
     return _Measured(seen_s, max(seen_s, possible_s or 0.0), text, at_s)
 
 

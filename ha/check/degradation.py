@@ -77,11 +77,11 @@ def _measure(operations: Sequence[Operation], outages: Sequence[Window], end_s: 
 
 
 def _request(operation: Operation, end_s: float, slow_s: float) -> _Request:
-    """A request without a response counts as slow at most: it was outstanding when the load ended."""
+    """Latency counts until the end of the load, because the clients that stop then delay the last responses."""
     has_failed = operation.completed_s is not None and is_failed(operation)
-    until_s = end_s if operation.completed_s is None else ended_s(operation)
+    until_s = end_s if operation.completed_s is None else min(ended_s(operation), end_s)
     is_slow = until_s - due_s(operation) > slow_s
-    return _Request(due_s(operation), min(until_s, end_s), has_failed, has_failed or is_slow)
+    return _Request(due_s(operation), until_s, has_failed, has_failed or is_slow)
 
 
 def _episodes(requests: Sequence[_Request]) -> Iterator[DegradedWindow]:

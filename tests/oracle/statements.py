@@ -122,7 +122,9 @@ def _degradation(truth):
             break
     for window in found.windows if found else []:
         due = [o for o in _writes(truth) if window.start_s <= (o.due_s or o.invoked_s) < window.end_s]
-        bad = [o for o in due if o in _failed(truth) or o.completed_s - (o.due_s or o.invoked_s) > found.slow_s]
+        bad = [
+            o for o in due if o in _failed(truth) or min(o.completed_s, end_s) - (o.due_s or o.invoked_s) > found.slow_s
+        ]
         if abs(len(bad) - window.share * len(due)) > 1:
             yield f"{window} has {len(bad)} bad requests of {len(due)}"
         if all(map(truth.is_intact, truth.between(window.start_s - _SETTLE_S, window.end_s))):

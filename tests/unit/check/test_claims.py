@@ -72,6 +72,13 @@ def test_an_outage_cut_off_by_the_end_of_the_load_keeps_no_upper_limit():
     assert found(at_least_s=1) is True
 
 
+def test_an_outage_that_ended_is_not_called_cut_off():
+    windows = [Window(1.0, 2.5), Window(8.5, 9.0)]
+    found = {"write": Unavailability(longest_s=1.5, total_s=2.0, windows=windows, open_ended=True)}
+    [claim] = evaluate(longest_write_outage(at_most_s=2), found, [])
+    assert (claim.held, "a later one" in claim.measured) == (None, True)
+
+
 def test_every_fault_must_keep_a_lower_limit():
     assert held(election(at_least_s=2), [recovery(raft_election=1.0), recovery(raft_election=3.0)]) == [False]
     assert held(election(at_least_s=2), [recovery(raft_election=2.5), recovery(raft_election=3.0)]) == [True]

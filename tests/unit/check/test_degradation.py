@@ -58,5 +58,11 @@ def test_lost_races_are_responses():
     assert measure(load(bad=(0, 0)) + lost).episodes == []
 
 
+def test_a_response_that_is_late_only_after_the_load_is_not_slow():
+    found = measure(load(bad=(59.94, 60), outcome="ok", taking_s=0.15))
+    assert (found.episodes, found.open_ended) == ([], False)
+    assert measure(load(bad=(58, 60), outcome="ok", taking_s=0.15)).open_ended
+
+
 def test_a_degradation_at_the_end_of_the_load_is_open_ended():
     assert measure(load(bad=(50, 60), bad_every=3)).open_ended
