@@ -22,13 +22,15 @@ from tests.programs import IN_CI
 COMMAND = [sys.executable, "-m", "ha.cli.main"]
 UP_OPTIONS = os.environ.get("HA_UP_OPTIONS", "").split()
 """For the clusters that tests share. With ``--real``, they run the real programs."""
+_INSTALLED = {"XDG_CACHE_HOME": os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")} if UP_OPTIONS else {}
+"""A test has another home, but needs the programs of `ha install`."""
 
 
 def ha(
     *arguments: str | Path, home: Path | None = None, cwd: Path | None = None, timeout_s: float = 100
 ) -> subprocess.CompletedProcess[str]:
     """Run a command to its end."""
-    environment = os.environ | ({"HOME": str(home)} if home else {})
+    environment = os.environ | ({"HOME": str(home), **_INSTALLED} if home else {})
     return subprocess.run(
         [*COMMAND, *map(str, arguments)],
         capture_output=True,
