@@ -186,14 +186,17 @@ class Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     ] = "all"
     component: Annotated[
         str | None,
-        Meta(description=f"Hit only this process of each node: {_PROCESSES}. Default: the whole node."),
+        Meta(
+            description=f"Hit only this process of each node: {_PROCESSES}. Default: the whole node.",
+            examples=list(COMPONENTS),
+        ),
     ] = None
 
 
 class LogLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The moment at which a component logs a certain line."""
 
-    process: Annotated[str, Meta(description=f"The process, on any node: {_PROCESSES}.")]
+    process: Annotated[str, Meta(description=f"The process, on any node: {_PROCESSES}.", examples=list(COMPONENTS))]
     log: Annotated[str, Meta(min_length=1, description="A part of the line, such as `became leader`. Case matters.")]
 
 

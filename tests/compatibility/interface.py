@@ -96,7 +96,8 @@ def _fields(path: str, node: dict[str, Any], root: dict[str, Any], *, is_input: 
             yield from _fields(f"{path}.{name}", one, root, is_input=is_input)
     if is_input:
         yield from (f"required {path}.{name}" for name in node.get("required", ()))
-        yield from (f"{path} = {value}" for value in node.get("propertyNames", node).get("enum", ()))
+        values = node.get("propertyNames", node)
+        yield from (f"{path} = {value}" for value in values.get("enum", values.get("examples", ())))
 
 
 def _routes() -> Iterator[str]:
