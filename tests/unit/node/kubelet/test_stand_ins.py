@@ -19,7 +19,9 @@ def container(name: str = "c", **fields: object) -> Object:
 
 async def get(cluster: Cluster, pod: str, port: int) -> bytes:
     address = Address(cluster.pod(pod)["status"]["podIP"], port)
-    return (await http.Client(cluster.world.host("tester").net, address).request("GET", "/index.html", timeout_s=1.0)).body
+    return (
+        await http.Client(cluster.world.host("tester").net, address).request("GET", "/index.html", timeout_s=1.0)
+    ).body
 
 
 @pytest.mark.parametrize(
