@@ -110,6 +110,7 @@ class _Session:
 
     _world: SimWorld
     _steering: Steering
+    _main: trio.lowlevel.Task
 
     def __init__(self, spec: Scenario, until_s: float) -> None:
         self.seen = Observations([], is_sparse=False)
@@ -124,10 +125,11 @@ class _Session:
     def begin(self, world: SimWorld, steering: Steering) -> None:
         """Called at time 0 of the simulation."""
         self._world, self._steering = world, steering
+        self._main = trio.lowlevel.current_task()
         call_after(self.until_s, self._stop)
 
     def _stop(self) -> None:
-        if self.seen.phase == "check":  # the run has ended
+        if self._main.coro.cr_frame is None:  # the run has ended, with a verdict or with an error
             return
         self.has_stopped = True
         show(Group(self._state(), Text(), self._logs("etcd", _LOGS_S)))

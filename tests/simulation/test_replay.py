@@ -91,6 +91,14 @@ def test_end_of_input_ends_the_simulation(
     assert "Passed" not in printed
 
 
+def test_an_error_before_the_time_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "m.yaml").write_text("{apiVersion: v1, kind: Misspelled, metadata: {name: a}}")
+    topology = "{name: t, nodes: [{role: control-plane}], timings: fast, manifests: [m.yaml]}"
+    (path := tmp_path / "s.yaml").write_text(SCENARIO.replace("etcd-3", topology))
+    monkeypatch.setattr(sys, "stdin", StringIO(""))
+    assert main(["replay", str(path), "--until", "1m"]) == errors.BAD_INPUT
+
+
 def test_kubectl_reads_but_does_not_write(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
     require(Path(shutil.which("kubectl") or "kubectl"))
     monkeypatch.setattr(sys, "stdin", StringIO("kubectl delete nodes --all\nkubectl get nodes -o name\n"))
