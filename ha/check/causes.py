@@ -59,7 +59,9 @@ def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
     is_known = run.result.system is None
     nodes, path = run.result.nodes, _path(group, requests) if is_known else ()
     faults = [fault for fault in run.result.faults if fault.nodes and (not path or _touches(fault, path, nodes))]
-    triggers = [fault for fault in faults if _is_trigger(fault, window, requests, floor_s(group))]
+    degraded = None if is_known else run.result.degradation.get(group)
+    slow_s = (degraded.slow_s if degraded else None) or floor_s(group)
+    triggers = [fault for fault in faults if _is_trigger(fault, window, requests, slow_s)]
     during = Window(window.start_s, window.end_s - min(FLOOR_S, window.length_s / 2))
     sufficient = _sufficient(faults, during, path or _API_PATH, nodes) if is_known and group != "service" else []
     found, spans = [fault for fault, _ in sufficient], {span for _, span in sufficient}
@@ -67,7 +69,7 @@ def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
     if not is_explained or min(span.start_s for span in spans) > window.start_s + floor_s(group):
         found += triggers
     if not is_explained and isinstance(window, DegradedWindow):
-        bad_s = [due_s(one) for one in requests if _is_bad(one, floor_s(group)) and due_s(one) >= window.start_s]
+        bad_s = [due_s(one) for one in requests if _is_bad(one, slow_s) and due_s(one) >= window.start_s]
         found += [f for f in faults if any(f.injected_s <= s <= min(in_force(f).end_s, window.end_s) for s in bad_s)]
     return [fault for fault in faults if fault in found]
 

@@ -18,10 +18,11 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
+from statistics import median
 from typing import NamedTuple
 
-from ha.check.availability import floor_s, requests_by_group, unavailability
-from ha.check.summary import due_s, ended_s, is_failed
+from ha.check.availability import CEILING_S, floor_s, requests_by_group, unavailability
+from ha.check.summary import due_s, ended_s, is_failed, split_by_group
 from ha.history import Operation
 from ha.history.result import Degradation, DegradedWindow, Window
 
@@ -29,6 +30,7 @@ _CALM_S = 1.0
 _CALM_REQUESTS = 10
 _MIN_LENGTH_S = 1.0
 _MIN_BAD = 2
+_SLOW_MEDIANS = 5
 
 
 class _Request(NamedTuple):
@@ -49,6 +51,18 @@ def degradation(
     return {
         group: _measure(requests, outages[group].windows, end_s, (slow_s or {}).get(group, floor_s(group)))
         for group, requests in requests_by_group(operations, start_s, end_s).items()
+    }
+
+
+def relative_slow_s(operations: Sequence[Operation]) -> dict[str, float]:
+    """Return `slow_s` for a system of unknown speed: five times the median latency, within floor and ceiling."""
+    successes = split_by_group(one for one in operations if one.outcome == "ok")
+    return {
+        group: min(
+            max(floor_s(group), _SLOW_MEDIANS * median(ended_s(one) - one.invoked_s for one in found)), CEILING_S
+        )
+        for group, found in successes.items()
+        if found
     }
 
 

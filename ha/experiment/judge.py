@@ -34,6 +34,7 @@ from ha.history.columns import Columns
 from ha.history.result import Checks, Claim, FaultRecord, Restart, Result, Run, ShownOperation, SystemRecord
 from ha.history.watch import WatchRecord
 from ha.spec import Checker, Conviction, Scenario
+from ha.spec.comparison import SettlingExperiment
 from ha.spec.durations import format_duration
 from ha.system import System
 
@@ -62,7 +63,7 @@ def judge(
     run = _recorded(scenario, observed, recording.operations, recording.events, recording.watches)
     measured = load if topology.system is None else without_refusals(load, _first_fault_s(run, observed))
     outages = availability.unavailability(measured, observed.load_start_s, observed.load_end_s)
-    slow_s = {str(group): one.slow_s for group, one in experiment.expect.degradation.items() if one.slow_s is not None}
+    slow_s = _slow_s(scenario, measured)
     degraded = degradation.degradation(measured, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
     recoveries = recovery.recoveries(recording.events, measured, run.nodes)
     limits = claims.evaluate(experiment.expect, outages, recoveries, degraded)
@@ -228,6 +229,14 @@ def _check_promises(
         counterexample=next((list(one.counterexample) for one in results.values() if one.counterexample), []),
     )
     return decision, claimed, checks
+
+
+def _slow_s(scenario: Scenario, measured: Sequence[Operation]) -> dict[str, float]:
+    """A user's system is slow by its own standard, unless the experiment limits or compares its degradation."""
+    limits = scenario.experiment.expect.degradation
+    if scenario.topology.system is None or limits or isinstance(scenario.experiment, SettlingExperiment):
+        return {str(group): one.slow_s for group, one in limits.items() if one.slow_s is not None}
+    return degradation.relative_slow_s(measured)
 
 
 def _first_fault_s(run: RecordedRun, observed: Observed) -> float:

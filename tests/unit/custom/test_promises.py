@@ -4,8 +4,10 @@ import msgspec
 import pytest
 import trio
 
+from ha.check.causes import causes
 from ha.client import ConflictError, DefiniteError
 from ha.history import ComponentExit, LeaderClaim
+from ha.history.result import Window
 from ha.spec import Conviction, Expect
 from ha.workload import NotSetUpError
 from tests.unit.custom.fake_systems import FAULT_S, LOAD_S, NODES, Store, run
@@ -97,25 +99,38 @@ def test_a_value_that_is_missing_only_right_after_an_outage_is_a_stale_read():
         def read(self, node, key):
             return None if 3.0 <= self.now_s < 3.3 else super().read(node, key)
 
-    assert run(ColdStart(), "linearizable", rate_per_s=100).result.convicted_by == ["linearizability"]
+    assert run(ColdStart(), "linearizable", rate_per_s=30).result.convicted_by == ["linearizability"]
 
 
 class Slow(Store):
-    """Six clients get 80 responses a second."""
+    """Above a latency of 60 ms, six clients fall behind a rate of 100/s."""
+
+    def __init__(self, latency_s, after_fault_s=None):
+        super().__init__()
+        self.latency_s, self.after_fault_s = latency_s, after_fault_s or latency_s
 
     async def enter(self, node, method):
-        await trio.sleep(0.073)
+        await trio.sleep(self.after_fault_s if node == "server-1" and self.now_s > FAULT_S else self.latency_s)
 
 
-def test_a_store_that_is_slower_than_the_rate_passes_without_a_degradation():
-    result = run(Slow(), "linearizable", rate_per_s=100).result
+@pytest.mark.parametrize("latency_s", [0.07, 0.15])
+def test_a_store_that_is_always_slow_passes_without_a_degradation(latency_s):
+    result = run(Slow(latency_s), "linearizable", rate_per_s=100).result
     assert result.verdict == "pass"
     assert [found.overall_share for found in result.degradation.values()] == [0, 0]
 
 
+def test_a_node_that_becomes_much_slower_than_usual_is_a_degradation():
+    assert run(Slow(0.03, after_fault_s=0.4), "linearizable", rate_per_s=30).result.degradation["write"].windows
+
+
+def test_a_fault_explains_an_outage_that_began_with_a_request_in_flight():
+    assert causes(run(Slow(0.15), "linearizable"), "write", Window(FAULT_S - 0.15, FAULT_S + 1))
+
+
 def test_a_limit_on_slow_requests_counts_the_wait_for_a_free_client():
     expect = msgspec.convert({"degradation": {"write": {"longest": {"at_most": 1}}}}, Expect)
-    assert run(Slow(), "linearizable", rate_per_s=100, expect=expect).result.convicted_by == ["availability"]
+    assert run(Slow(0.07), "linearizable", rate_per_s=100, expect=expect).result.convicted_by == ["availability"]
 
 
 def test_calls_that_hang_block_neither_the_load_nor_its_end():
