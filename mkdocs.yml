@@ -27,6 +27,7 @@ nav:
       - Your first run: tutorials/first-run.md
       - Read a report: tutorials/read-a-report.md
       - Write an experiment: tutorials/write-an-experiment.md
+      - Find a bug in a replicated store: tutorials/find-a-bug.md
   - How-to guides:
       - Install: how-to/install.md
       - Upgrade: how-to/upgrade.md

@@ -2,25 +2,29 @@
 
 The commands of a page run in order, in a directory with the files that the page shows under a title. A comment before a
 block gives its exit code: ``<!-- exit: 1 -->``. Blocks marked ``sh`` are not run here: they are instructions for
-people, or commands that another test runs. `tests/unit/cli/test_documented_commands.py` checks their arguments.
+people, or commands that another test runs. `tests/unit/cli/test_documented_commands.py` checks their arguments. A
+``diff`` block with a title edits that file.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from tests.e2e.world.in_fabric import require_namespaces
 from tests.programs import require
 
 ROOT = Path(__file__).parents[2]
 PAGES = [page for page in [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))] if "```bash" in page.read_text()]
 _BLOCK = re.compile(
-    r'(?:<!-- exit: (?P<exit>\d+) -->\n)?```(?P<kind>bash|yaml title="(?P<file>[^"]+)")\n(?P<text>.*?)```', re.DOTALL
+    r'(?:<!-- exit: (?P<exit>\d+) -->\n)?```(?P<kind>bash|(?:yaml|diff) title="(?P<file>[^"]+)")\n(?P<text>.*?)```',
+    re.DOTALL,
 )
 _PROGRAMS = {"--engine etcd": "etcd", "etcdctl": "etcdctl", "haproxy": "haproxy", "kubectl": "kubectl", "curl": "curl"}
 """A text in a page's commands → the program that it needs."""
@@ -35,6 +39,17 @@ code=$?
 if [ $code = 3 ] && grep -q "too busy" "$HOME/output"; then echo "ha $*" >>"$HOME/too-busy"; code=0; fi
 exit $code
 """
+_EDIT = """\
+import pathlib, sys
+file, old, new = pathlib.Path(sys.argv[1]), *sys.argv[2:]
+assert file.read_text().count(old) == 1, "the diff does not match the file"
+file.write_text(file.read_text().replace(old, new))
+"""
+
+
+def edit_command(file: str, diff: str) -> str:
+    old, new = ("".join(line[1:] for line in diff.splitlines(keepends=True) if line[0] != other) for other in "+-")
+    return shlex.join([sys.executable, "-c", _EDIT, file, old, new])
 
 
 @pytest.fixture
@@ -61,7 +76,9 @@ def environment(tmp_path: Path) -> dict[str, str]:
 def test_commands_of_the_page_work(page: Path, directory: Path, environment: dict[str, str]) -> None:
     script = ["set -e", "trap 'uv run ha down --all >/dev/null 2>&1' EXIT"]
     for block in _BLOCK.finditer(page.read_text()):
-        if block["file"]:
+        if block["kind"].startswith("diff"):
+            script.append(edit_command(block["file"], block["text"]))
+        elif block["file"]:
             (directory / block["file"]).write_text(block["text"])
         elif block["exit"]:
             script.append(f"code=0; {{ {block['text'].strip()}\n}} || code=$?")
@@ -71,6 +88,8 @@ def test_commands_of_the_page_work(page: Path, directory: Path, environment: dic
     for word, program in _PROGRAMS.items():
         if word in "\n".join(script):
             require(program)
+    if any("kind: System" in block["text"] for block in _BLOCK.finditer(page.read_text())):
+        require_namespaces()
     done = subprocess.run(
         ["bash", "-x", "-c", "\n".join(script)],
         cwd=directory,
