@@ -2,7 +2,7 @@
 
 Read in this order: `scheduling` (how trio becomes deterministic), `clock`, `wire`, `network`, `disk`, `host`, `world`.
 `escape` detects components that depend on more than the seed. `streams` lets another seed take over at a branch.
-`fork` copies a running simulation. `trace` shows whether two runs were the same.
+`fork` copies a running simulation. `trace` shows whether two runs were the same. `shortcuts` and `loop` only save time.
 """
 
 from ha.world.sim.clock import StuckError, call_after, call_first, interrupt

@@ -40,7 +40,8 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
     """Starts at zero, and advances only when no task can run."""
 
     def __init__(self) -> None:
-        self._now = 0.0
+        self.now = 0.0
+        """As `current_time`, but cheaper, because it does not detect a stuck task."""
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._order = count()
         self._processed = 0
@@ -55,15 +56,15 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
         self._reads += 1
         if self._reads > _STUCK_AFTER:
             self._abort_run()
-        return self._now
+        return self.now
 
     def deadline_to_sleep_time(self, deadline: float) -> float:
         """How long trio may wait for I/O. Any positive value works, since the clock jumps."""
-        return 0 if deadline <= self._now else 86400
+        return 0 if deadline <= self.now else 86400
 
     def jump(self, seconds: float) -> None:
         """Advance at once. Events that became due run as soon as no task can run."""
-        self._now += seconds
+        self.now += seconds
 
     def call_at(self, at: float, event: Callable[[], None]) -> None:
         """Call `event` at that time, or as soon as no task can run if the time has passed. Ties run in call order."""
@@ -80,16 +81,18 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
         deadline = runner.deadlines.next_deadline()
         while events and events[0][0] <= deadline:
             at, order, event = heappop(events)
-            if at > self._now:
-                self._now, self._reads = at, 0
+            if at > self.now:
+                self.now, self._reads = at, 0
             event()
             if order >= 0:
-                self._collect_garbage()
+                self._processed += 1
+                if self._processed % _COLLECT_EVERY == 0 and not gc.isenabled():
+                    gc.collect()
             if runnable:
                 return
             deadline = runner.deadlines.next_deadline()
-        if self._now < deadline < inf:
-            self._now, self._reads = deadline, 0
+        if self.now < deadline < inf:
+            self.now, self._reads = deadline, 0
             runner.deadlines.expire(deadline)  # as trio would in its next pass
 
     def _abort_run(self) -> None:
@@ -100,15 +103,10 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
         runner = trio._core._run.GLOBAL_RUN_CONTEXT.runner  # noqa: SLF001  (trio is pinned)
         if self.stuck is None:
             runnable = ", ".join(sorted({task.name for task in runner.runq})[:3])
-            self.stuck = f"virtual time has stood still at {self._now} s" + (f", with {runnable}" if runnable else "")
+            self.stuck = f"virtual time has stood still at {self.now} s" + (f", with {runnable}" if runnable else "")
             runner.deliver_ki()
         elif self._reads > 2 * _STUCK_AFTER:
             raise StuckError(self.stuck)
-
-    def _collect_garbage(self) -> None:
-        self._processed += 1
-        if self._processed % _COLLECT_EVERY == 0 and not gc.isenabled():
-            gc.collect()
 
 
 def clock() -> SimClock:

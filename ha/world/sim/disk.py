@@ -175,6 +175,8 @@ class SimDisk:
 
     def check_write(self, operation: _Operation) -> None:
         """Raise OSError when the disk fails, or is full and the operation would grow a file."""
+        if not self.disturbances:
+            return
         if any(isinstance(one, DiskError) for one in self.disturbances):
             self.refused += 1
             raise OSError(errno.EIO, "Input/output error")

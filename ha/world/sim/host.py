@@ -80,7 +80,7 @@ class SimHost:
         return self.random.randbytes(count)
 
     def wall_clock(self) -> float:
-        return EPOCH_S + trio.current_time() + self._clock.offset_s
+        return EPOCH_S + trio.current_time() + (self._clock.offset_s if self._clock.is_disturbed else 0.0)
 
     def sign_request(self, authority: str, request: bytes, lifetime_s: float) -> tuple[Identity, bytes]:  # noqa: ARG002
         raise ValueError("a simulation has no keys")

@@ -50,9 +50,12 @@ class SimStream(trio.abc.HalfCloseableStream):
             raise trio.BusyResourceError("another task is sending")
         if self._sent_eof:
             raise trio.ClosedResourceError("end of file was sent")
+        rest = bytes(data)
+        if 0 < len(rest) <= WINDOW_BYTES and not (self._closed or self.hello) and self.sending.is_writable():
+            self.sending.put(rest)
+            return
         self._is_sending = True
         try:
-            rest = bytes(data)
             await self.sending.wait_room(self)
             if self.hello:
                 rest, self.hello = self.hello + rest, b""

@@ -13,7 +13,7 @@ A context variable, which child tasks inherit, names the process of a task.
 from __future__ import annotations
 
 import gc
-from collections.abc import Awaitable, Callable, Iterator, MutableSequence
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
@@ -31,14 +31,11 @@ from ha.world.sim.streams import tracked
 
 T = TypeVar("T")
 
-_POLL_EVERY = 256
-"""Passes of trio's loop."""
-
 PROCESS: ContextVar[object | None] = ContextVar("PROCESS", default=None)
 """The simulated process of the current task. None for tasks outside the cluster."""
 
 assert trio.__version__ == "0.35.0", (
-    f"the private names used here and in shortcuts are those of trio 0.35.0, not {trio.__version__}"
+    f"the private names used in this package are those of trio 0.35.0, not {trio.__version__}"
 )
 
 
@@ -59,7 +56,6 @@ def simulate(main: Callable[[], Awaitable[T]], *, seed: int) -> T:
     with (
         tracked(),
         deterministic(seed),
-        _rare_io_polls(),
         shortcuts(virtual),
         _manual_garbage_collection(),
         watch,
@@ -74,44 +70,16 @@ def simulate(main: Callable[[], Awaitable[T]], *, seed: int) -> T:
             raise
 
 
-class _Order(Random):
-    """Skips shuffling batches of one task. Nearly all are, and shuffling takes a large part of a task step."""
-
-    def shuffle(self, x: MutableSequence[Any]) -> None:
-        if len(x) > 1:
-            super().shuffle(x)
-
-
 @contextmanager
 def deterministic(seed: int) -> Iterator[None]:
     """Make the order in which trio runs tasks a function of `seed`."""
     before = _run._ALLOW_DETERMINISTIC_SCHEDULING, _run._r  # noqa: SLF001
     _run._ALLOW_DETERMINISTIC_SCHEDULING = True  # type: ignore[misc]  # noqa: SLF001
-    _run._r = _Order(seed)  # noqa: SLF001
+    _run._r = Random(seed)  # noqa: SLF001, S311
     try:
         yield
     finally:
         _run._ALLOW_DETERMINISTIC_SCHEDULING, _run._r = before  # type: ignore[misc]  # noqa: SLF001
-
-
-@contextmanager
-def _rare_io_polls() -> Iterator[None]:
-    """Poll the operating system for events only every `_POLL_EVERY` passes: only Ctrl-C can arrive."""
-    trio_run: Any = _run
-    original: Any = trio_run.TheIOManager
-
-    class RarelyPolling(original):  # type: ignore[misc]  # the class depends on the platform
-        passes = 0
-
-        def get_events(self, timeout: float) -> object:
-            self.passes += 1
-            return super().get_events(timeout) if self.passes % _POLL_EVERY == 0 else []
-
-    trio_run.TheIOManager = RarelyPolling
-    try:
-        yield
-    finally:
-        trio_run.TheIOManager = original
 
 
 @contextmanager

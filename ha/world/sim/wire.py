@@ -258,7 +258,7 @@ class Pipe:
 
     def put(self, data: bytes) -> None:
         """Send a segment."""
-        wire, now, link = self.wire, self._clock.current_time(), self._link
+        wire, now, link = self.wire, self._clock.now, self._link
         wire.trace.add(now, self.number, data)
         if link.cuts or link.delays or link.bandwidths:
             link.held_bytes += len(data)
@@ -283,7 +283,7 @@ class Pipe:
     def break_off(self) -> None:
         """Send a reset, which the reader sees after all data that was sent before."""
         if self._reset_at is None:
-            self._reset_at = max(self._last_arrival, self.wire.arrival(self._link, self._clock.current_time(), 0))
+            self._reset_at = max(self._last_arrival, self.wire.arrival(self._link, self._clock.now, 0))
             self._clock.call_at(self._reset_at, self.arrive)
         self._room.unpark_all()
 
@@ -295,6 +295,10 @@ class Pipe:
     def is_closed_for_writing(self) -> bool:
         """Report whether the peer would answer more data with a reset."""
         return (self._has_reader_left or self._reset_at is not None) and not self._back.cuts
+
+    def is_writable(self) -> bool:
+        """Report whether both ends are intact and the window has room."""
+        return self._used_bytes < WINDOW_BYTES and not self._has_reader_left and self._reset_at is None
 
     async def wait_room(self, stream: SimStream) -> None:
         """Wait until there is room in the window."""
@@ -315,7 +319,7 @@ class Pipe:
         """Move segments that are due into the receiver's buffer, unless the link is cut."""
         if self._link.cuts:
             return
-        now = self._clock.current_time()
+        now = self._clock.now
         in_flight = self._in_flight
         while in_flight and in_flight[0][0] <= now:
             self._arrived.append(in_flight.popleft()[1])
@@ -327,7 +331,7 @@ class Pipe:
     def resume(self) -> None:
         """Send everything in flight again, because the link was restored."""
         if self._in_flight or self._reset_at is not None:
-            again = self.wire.arrival(self._link, self._clock.current_time(), 0)
+            again = self.wire.arrival(self._link, self._clock.now, 0)
             self._in_flight = deque((max(at, again), data) for at, data in self._in_flight)
             self._last_arrival = max(self._last_arrival, again)
             if self._reset_at is not None:
@@ -339,7 +343,7 @@ class Pipe:
 
     def release(self) -> None:
         """Let everything in flight arrive no later than if it were sent now, because a delay or limit was lifted."""
-        now = self._last_arrival = self._clock.current_time()
+        now = self._last_arrival = self._clock.now
         for i, (at, data) in enumerate(list(self._in_flight)):
             self._last_arrival = max(self._last_arrival, min(at, self.wire.arrival(self._link, now, len(data))))
             self._in_flight[i] = (self._last_arrival, data)
@@ -411,9 +415,9 @@ class Pipe:
         if self._back.cuts:
             self._unacknowledged_bytes += len(data)
         else:
-            self._used_bytes -= len(data)
-            if self._room:
+            if self._used_bytes >= WINDOW_BYTES:  # otherwise no writer waits
                 self._room.unpark_all()
+            self._used_bytes -= len(data)
         return data
 
     def _coalesce(self, data: bytes, max_bytes: int) -> bytes:

@@ -76,7 +76,8 @@ def test_a_simulation_restores_trio() -> None:
         clocks = trio.sleep, trio.current_time, internals.current_time
         order = internals._ALLOW_DETERMINISTIC_SCHEDULING, internals._r.getstate(), internals.Runner.reschedule
         waits = trio.lowlevel.wait_task_rescheduled, trio._core.wait_task_rescheduled
-        return scopes, *clocks, *order, *waits
+        loop = internals.unrolled_run, trio._core._traps.WaitTaskRescheduled, trio.lowlevel.ParkingLot.unpark_all
+        return scopes, trio.CancelScope.__enter__, trio.CancelScope._close, *clocks, *order, *waits, *loop
 
     before = state()
     digest(1)
