@@ -40,7 +40,7 @@ def _refusals(group: Sequence[Operation]) -> Iterator[Operation]:
             is_failover, failover_end_s = False, inf
         if has_failed and was_served.get(client):
             is_failover, failover_end_s = True, inf
-        elif not has_failed and is_failover:
+        elif operation.outcome == "ok" and is_failover:
             failover_end_s = min(failover_end_s, ended_s(operation))
         if has_failed and not is_failover:
             yield operation

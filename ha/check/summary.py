@@ -7,6 +7,7 @@ from math import inf
 from typing import get_args
 
 from ha.history import Operation
+from ha.history.lists import ReadList
 from ha.history.result import OperationCounts, WatchCounts
 from ha.history.watch import WatchBegun, WatchEnded, WatchMessage, WatchRecord
 from ha.spec import OperationGroup
@@ -17,7 +18,12 @@ CONFLICT = "conflict"
 
 
 def group_of(operation: Operation) -> str:
-    """The group with the name of the type, if there is one. Every other type is a write."""
+    """The group with the name of the type, if there is one. Every other type is a write.
+
+    A transaction that only reads is a read: a database that cannot commit may still serve it.
+    """
+    if operation.transaction and all(isinstance(step, ReadList) for step in operation.transaction):
+        return "read"
     return operation.type if operation.type in GROUPS else "write"
 
 

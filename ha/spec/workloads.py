@@ -63,7 +63,7 @@ WORKLOADS: Mapping[WorkloadType, WorkloadKind] = {
     "watch": WorkloadKind(frozenset({"clients"}), api=False, checkers=frozenset({"watch-guarantees"})),
     "set": WorkloadKind(frozenset({"clients", "rate"}), ("write",), api=False),
     "list-append": WorkloadKind(
-        frozenset({"clients", "rate", "keys"}), ("write",), api=False, checkers=frozenset({"transactions"})
+        frozenset({"clients", "rate", "keys"}), ("write", "read"), api=False, checkers=frozenset({"transactions"})
     ),
 }
 SYSTEM_ONLY: tuple[WorkloadType, ...] = ("set", "list-append")
