@@ -160,12 +160,14 @@ def _failure(run: Run) -> str:
 
 
 def _violation(result: Result, checker: Checker) -> str:
+    claim = next((claim for claim in result.claims if claim.checker == checker and claim.held is False), None)
     if checker == "durability":
+        if result.system is not None and claim is not None:
+            return claim.measured.partition(", ")[0]  # "647 of 801 acknowledged writes lost"
         return f"{text.plural(result.checks.lost_writes or 0, 'acknowledged write')} lost"
     if checker == "linearizability":
         undecided = result.checks.linearizable is None
         return "linearizability could not be decided" if undecided else "the history is not linearizable"
-    claim = next((claim for claim in result.claims if claim.checker == checker and claim.held is False), None)
     if claim is None:
         return f"{checker} check failed"
     if checker in _LIMITS:

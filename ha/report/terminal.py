@@ -30,6 +30,7 @@ _VERDICT_STYLES = {"pass": "bold green", "fail": "bold red", "inconclusive": "bo
 _SIGN_STYLES = {"✓": "green", "✗": "red", "?": "yellow"}
 _TEXT_COLUMNS = 66
 _FAILED_CHECKS_SHOWN = 4
+_PROMISE_LINES = 3
 _FAULT_COLUMNS = 3
 """Recovery from more faults than this is shown as the worst of all."""
 _VIOLATIONS_SHOWN = 3
@@ -132,9 +133,14 @@ def _check_lines(result: Result) -> list[Text]:
         Text.assemble(mark(text.outcome(check.held)[0]), f" {check.expectation}: {check.measured}")
         for check in others[:_FAILED_CHECKS_SHOWN]
     ]
+    more = f"{len(others) - len(lines)} more did not pass, " if len(others) > len(lines) else ""
+    if result.system is not None and others:  # the broken promise is what its user came for
+        sign = text.outcome(others[0].held)[0]
+        words = f"{others[0].expectation}: {others[0].measured}"
+        first, *rest = wrap(words, _TEXT_COLUMNS - 2, max_lines=_PROMISE_LINES, placeholder="…", break_on_hyphens=False)
+        lines[:1] = [Text.assemble(mark(sign), f" {first}"), *(Text(f"  {part}") for part in rest)]
     for line in lines:
         line.truncate(_TEXT_COLUMNS, overflow="ellipsis")
-    more = f"{len(others) - len(lines)} more did not pass, " if len(others) > len(lines) else ""
     return [*lines, Text(f"{more}{len(passed)} of {len(checks)} passed (-v lists them)")]
 
 

@@ -8,6 +8,7 @@ from ha.check.causes import causes
 from ha.client import ConflictError, DefiniteError
 from ha.history import ComponentExit, LeaderClaim
 from ha.history.result import Window
+from ha.report import terminal
 from ha.spec import Conviction, Expect
 from ha.workload import NotSetUpError
 from tests.unit.custom.fake_systems import FAULT_S, LOAD_S, NODES, Store, run
@@ -86,6 +87,25 @@ def test_refusals_of_followers_are_no_outage_and_a_failover_is_measured(refusal)
     assert measured == pytest.approx({"raft_election": 1.4, "first_write": 1.5}, abs=0.2)
     unknown = Counter(o.key for o in done.operations if o.type == "write" and o.outcome == "info")
     assert max(unknown.values(), default=0) <= 8 + 6
+
+
+def test_a_primary_that_cannot_commit_is_a_write_outage_although_it_reads_and_aborts():
+    class Synchronous(Store):
+        """server-1 loses its standbys at the fault, and server-2 takes over 1.5 s later."""
+
+        def transact(self, node, steps):
+            if node != ("server-2" if self.now_s > FAULT_S + 1.5 else "server-1"):
+                raise DefiniteError("a standby")
+            appends = sum(element is not None for _, element in steps)
+            if appends and node == "server-1" and self.now_s > FAULT_S:
+                raise ConflictError("locked") if appends > 1 else OSError("no standby confirms")
+            return super().transact(node, steps)
+
+    result = run(Synchronous(), "serializable", rate_per_s=100).result
+    assert result.verdict == "pass"
+    outage = max(result.unavailability["write"].windows, key=lambda window: window.length_s)
+    assert (outage.start_s, outage.length_s) == pytest.approx((FAULT_S, 1.5), abs=0.2)
+    assert result.recovery["first_write"] == pytest.approx(1.5, abs=0.2)
 
 
 def test_a_value_that_is_missing_only_right_after_an_outage_is_a_stale_read():
@@ -168,6 +188,9 @@ def test_the_writes_of_a_deposed_leader_are_counted_as_lost_even_if_it_rejoins_l
     lost = store.doomed() & writes
     assert (done.result.verdict, done.result.checks.lost_writes) == ("fail", len(lost))
     assert done.result.reason.startswith(f"{len(lost)} of {len(writes)} acknowledged writes lost")
+    shown = terminal.summary(done).plain
+    assert shown.endswith(f"Failed: {len(lost)} of {len(writes)} acknowledged writes lost")
+    assert "by the clients of server-1" in " ".join(shown.split())
     assert {o.key for o in done.operations if o.type == "read" and o.value is None} == lost
 
 
