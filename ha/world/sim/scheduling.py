@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
+from operator import attrgetter
 from random import Random
 from typing import Any, TypeVar
 
@@ -104,6 +105,7 @@ class Gate:
         self._held: dict[object, list[_run.Task]] = {}
         self._runs_at: Callable[[Any], float] | None = None
         self._throttled: dict[_run.Task, object] = {}
+        self._uncharged: list[_run.Task] = []
         self._reschedule = _run.Runner.reschedule
 
     @contextmanager
@@ -128,9 +130,11 @@ class Gate:
             if process in held:
                 runner.runq.pop()
                 held[process].append(task)
-            elif process and self._runs_at and (at := self._runs_at(process)) > clock().current_time():
+            elif process and self._runs_at:
+                if not self._uncharged:
+                    clock().call_at(clock().current_time(), self._charge)
                 self._throttled[runner.runq.pop()] = process
-                clock().call_at(at, partial(self._unthrottle, task))
+                self._uncharged.append(task)
 
         _run.Runner.reschedule = reschedule if held or self._runs_at else original  # type: ignore[method-assign, assignment]
 
@@ -139,10 +143,19 @@ class Gate:
 
         The steps that wait because of an earlier answer run now.
         """
-        self._runs_at = runs_at
+        self._runs_at, self._uncharged = runs_at, []
         for task in list(self._throttled):
             self._unthrottle(task)
         self._intercept_reschedule()
+
+    def _charge(self) -> None:
+        """Charge the woken tasks by age. trio wakes a set of tasks in the order of their addresses, which varies."""
+        tasks, self._uncharged = self._uncharged, []
+        for task in sorted(tasks, key=attrgetter("_counter")):
+            if self._runs_at and (at := self._runs_at(self._throttled[task])) > clock().current_time():
+                clock().call_at(at, partial(self._unthrottle, task))
+            else:
+                self._unthrottle(task)
 
     def _unthrottle(self, task: _run.Task) -> None:
         if (process := self._throttled.pop(task, None)) is not None:
