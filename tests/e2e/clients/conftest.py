@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -39,7 +40,9 @@ def running_cluster(topology: str, home: Path) -> Iterator[Path]:
         yield home / f".local/state/ha/{topology}/kubeconfig"
         logs = [log.read_text(errors="replace") for log in home.rglob("*.log") if "_" not in log.name]  # not of Pods
         assert logs
-        assert DENIAL.findall("\n".join(logs)) == []
+        # The real node authorizer learns of a Pod through a watch. Until then it denies the kubelet, which tries again.
+        text = re.sub(r".*no relationship found between node.*", "", "\n".join(logs)) if UP_OPTIONS else "\n".join(logs)
+        assert DENIAL.findall(text) == []
     finally:
         ha("down", "--all", home=home)
     assert wait_gone(home, within_s=2) == []
