@@ -6,7 +6,8 @@ The first process of a node is the kubelet or the load balancer. As with kubeadm
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
+from functools import partial
 
 import trio
 
@@ -14,14 +15,17 @@ from ha.check.exits import FAILED_PROBE
 from ha.cluster.apply import apply_manifests
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.exit_causes import ExitCauses
+from ha.cluster.extra_args import fail_on_exits
 from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
 from ha.cluster.view import View, fetch, is_api_server_ready, member_status
 from ha.cluster.workloads import drivers
+from ha.concurrency import background
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import EtcdError
+from ha.experiment.failures import unwrapped_errors
 from ha.history import BackendChange, Event, Operation, ReadyChange
 from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
@@ -183,8 +187,13 @@ class Cluster(Supervisor):
 
         The first call then applies the user's manifests. It raises SpecError if the API server rejects an object.
         """
-        async with aclosing(_Clients(host, self.plan)) as clients:
-            await poll_ready(lambda: self._problems(host, clients), timeout_s, on_wait)
+        flagged = self.plan.topology.control_plane.extra_args if self._is_new else None
+        with unwrapped_errors():
+            async with (
+                background(partial(fail_on_exits, self, flagged, self.world.exits())) if flagged else nullcontext(),
+                aclosing(_Clients(host, self.plan)) as clients,
+            ):
+                await poll_ready(lambda: self._problems(host, clients), timeout_s, on_wait)
         is_new, self._is_new = self._is_new, False
         await self._apply(host, self.plan.topology.manifests if is_new else (), on_wait)
         await self.wait_programs(host, timeout_s, on_wait)

@@ -66,3 +66,15 @@ def test_pods_run_on_the_real_control_plane_and_our_store(tmp_path: Path) -> Non
         kubectl("wait", "--for=delete", "persistentvolumes", "--all", "--timeout=50s")
     finally:
         ha("down", "--all", home=tmp_path)
+
+
+def test_a_value_that_a_program_rejects_ends_the_start(tmp_path: Path) -> None:
+    require_namespaces()
+    require("kubernetes")
+    (file := tmp_path / "t.yaml").write_text(
+        "{apiVersion: ha/v1, kind: Topology, name: t, nodes: [{role: control-plane}], timings: fast,"
+        " control_plane: {engine: kubernetes, extra_args: {kube-apiserver: [--authorization-mode=Bogus]}}}"
+    )
+    done = ha("run", file, "--out", tmp_path / "run")
+    assert (done.returncode, "is not a valid mode" in done.stderr) == (2, True), done.stderr
+    assert processes_of(tmp_path) == []
