@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from math import inf
 
 import msgspec
 
@@ -71,7 +72,19 @@ def _untested_registers(run: RecordedRun, operations: Sequence[Operation]) -> st
     if reason := _too_few(writes, "writes", "register") or _too_few(reads, "reads", "register"):
         return reason
     unread = {o.key for o in writes if o.outcome == "ok"} - {o.key for o in run.final_reads}
-    return _no_final_read(run, reads) if unread else ""
+    return _no_final_read(run, reads) if unread else _overwritten_unread(run, writes, reads)
+
+
+def _overwritten_unread(run: RecordedRun, writes: Sequence[Operation], reads: Sequence[Operation]) -> str:
+    """If only writes succeed after a fault, the final reads return their values and cannot show what it did."""
+    last_s = max((fault.injected_s for fault in run.faults), default=inf)
+    final_s = min((read.invoked_s for read in run.final_reads), default=inf)
+    has_written, has_read = (
+        any(o.outcome == "ok" and last_s < o.invoked_s < final_s for o in some) for some in (writes, reads)
+    )
+    if has_written and not has_read:
+        return f"after the fault at {last_s:.1f} s, writes succeeded but no read did; let the load last longer"
+    return ""
 
 
 def durable(run: RecordedRun) -> Iterator[CheckResult]:

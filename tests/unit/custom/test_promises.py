@@ -58,6 +58,23 @@ def test_an_experiment_may_expect_a_violation():
     assert "None" not in result.reason
 
 
+class Amnesic(Store):
+    """Loses all data at the fault, and serves no read until the load has ended."""
+
+    has_forgotten = False
+
+    async def enter(self, node, method):
+        if self.now_s > FAULT_S and not self.has_forgotten:
+            self.values, self.has_forgotten = {}, True
+        if method == "read" and FAULT_S < self.now_s < LOAD_S:
+            raise DefiniteError("warming up")
+
+
+def test_a_fault_whose_damage_was_overwritten_before_any_read_is_not_tested():
+    result = run(Amnesic(), "linearizable", rate_per_s=60).result
+    assert (result.verdict, "no read did" in result.reason) == ("inconclusive", True)
+
+
 class Failover(Store):
     """Only the leader serves: server-1 until the fault, and server-2 from 1.5 s later."""
 
