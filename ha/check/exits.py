@@ -56,6 +56,16 @@ def unexplained(
     ]
 
 
+def before_faults(
+    events: Sequence[Event], faults: Sequence[FaultRecord], nodes: Sequence[NodeRecord]
+) -> list[ComponentExit]:
+    """The exits of components before the first fault, whatever their cause."""
+    components = {node.name: node.components for node in nodes}
+    first_s = min((fault.injected_s for fault in faults), default=inf)
+    exits = (event for event in events if isinstance(event, ComponentExit))
+    return [end for end in exits if end.at_s < first_s and end.process in components.get(end.node, ())]
+
+
 def _is_reaction(end: ComponentExit, faults: Sequence[FaultRecord]) -> bool:
     if end.process in _LEADS_BY_LEASE and end.cause in (LOST_LEASE, NO_API_SERVER, None):
         return True  # None: histories of earlier releases have no causes

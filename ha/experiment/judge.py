@@ -403,7 +403,9 @@ def _no_crash(run: RecordedRun) -> Claim:
     crashes = exits.unexplained(run.events, run.faults, run.nodes, has_real_control_plane=is_real)
     expectation = "no component exits without a fault"
     if not crashes:
-        return Claim(checker="crash", expectation=expectation, measured="none", held=True)
+        early = len(exits.before_faults(run.events, run.faults, run.nodes))
+        measured = f"none, except {early} by design before the first fault, as after a lost Lease" if early else "none"
+        return Claim(checker="crash", expectation=expectation, measured=measured, held=True)
     first = crashes[0]
     measured = f"{len(crashes)}, first {first.process} on {first.node} at {first.at_s:.1f} s"
     return Claim(checker="crash", expectation=expectation, measured=measured, held=False, at_s=first.at_s)

@@ -5,7 +5,7 @@ from typing import get_args
 import msgspec
 import pytest
 
-from ha.check.exits import _ENDS_PROCESSES, FAILED_PROBE, LOST_LEASE, unexplained
+from ha.check.exits import _ENDS_PROCESSES, FAILED_PROBE, LOST_LEASE, before_faults, unexplained
 from ha.history import ComponentExit, ReadyChange
 from ha.history.result import FaultRecord, NodeRecord
 from ha.spec import FaultName
@@ -39,6 +39,12 @@ def killed(undone_s=8.0, processes=(), nodes=("control-plane-1",), fault="kill")
 
 def test_exit_without_a_fault_is_unexplained():
     assert unexplained([ended("etcd")], [], NODES) == [ended("etcd")]
+
+
+def test_an_exit_by_design_before_the_first_fault_is_counted():
+    early, late = ended("kube-scheduler", at_s=0.1), ended("kube-scheduler", at_s=7.0)
+    assert unexplained([early, late], [killed()], NODES) == []
+    assert before_faults([early, late], [killed()], NODES) == [early]
 
 
 def test_fault_in_force_explains_the_exits_on_its_node():
