@@ -89,6 +89,8 @@ class RunningSystem:
                 await trio.sleep(period_s)
         node = max(unready or view.voters, key=lambda node: bool(self._nodes.exits[node]))
         problems += self._nodes.exits[node][-1:]
+        if not self._was_ready and any("refused" in reason for reason in unready.values()):
+            problems.append("the program must listen on the probe's port at {address} or 0.0.0.0, not at 127.0.0.1")
         raise NotReadyError(f"not ready after {timeout_s:g} s: {'; '.join(problems)}{self._nodes.log_end(node)}")
 
     def _check_exits(self, unready: Collection[str]) -> None:

@@ -114,7 +114,7 @@ async def execute(
         busy = environment.excessive_load() if is_real_time and not isinstance(error, StartFailedError) else None
         if busy is None:
             raise
-        raise type(error)(f"the machine is too busy ({busy}): {error}") from error
+        raise type(error)(f"{error}\n    also, the machine is too busy ({busy})") from error
     return msgspec.structs.replace(observed, timers=timers)
 
 

@@ -25,7 +25,7 @@ async def never_ready(*, nodes: list[str], directory: Path | None, seed: int, ne
 
 
 @pytest.mark.parametrize("busy", [None, "load average 20 on 2 cores"])
-async def test_a_cluster_that_does_not_come_up_on_a_busy_machine_gives_that_as_the_reason(
+async def test_a_cluster_that_does_not_come_up_on_a_busy_machine_names_that_after_the_reason(
     monkeypatch: pytest.MonkeyPatch, busy: str | None
 ) -> None:
     topology = load_topology("single-node")
@@ -34,4 +34,5 @@ async def test_a_cluster_that_does_not_come_up_on_a_busy_machine_gives_that_as_t
     monkeypatch.setattr(environment, "excessive_load", lambda: busy)
     with pytest.raises(NotReadyError) as raised:
         await execute(KUBERNETES, scenario, open_world=never_ready, seed=1, recording=Recording(None))
-    assert str(raised.value).startswith("not ready" if busy is None else f"the machine is too busy ({busy})")
+    assert str(raised.value).startswith("not ready")
+    assert (f"the machine is too busy ({busy})" in str(raised.value)) == (busy is not None)
