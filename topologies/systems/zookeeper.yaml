@@ -1,11 +1,11 @@
 # sudo apt-get install zookeeper
 # pip install 'ha-testbed[zookeeper]'
 #
-# The run fails: a server answers reads from its own data, so a follower that lags returns old values. No write is lost.
+# The run fails: a server answers reads from its own data, so a follower that lags returns old values.
 apiVersion: ha/v1
 kind: System
 name: zookeeper
-description: Three ZooKeeper servers. Writes are durable, but reads can be stale.
+description: Three ZooKeeper servers. Reads can be stale.
 
 roles:
   server:
