@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import AsyncIterator, Collection
 
-from ha.custom.supervisor import log_end
 from ha.system import StartFailedError, Supervisor
+from ha.system.logs import log_end
 from ha.world import ProcessExit
 
 _EXITS_MAX = 3

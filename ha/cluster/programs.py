@@ -24,7 +24,6 @@ from ha.concurrency import background
 from ha.custom import node as launcher
 from ha.custom.plan import expand_probe, plan_node
 from ha.custom.probes import describe_status, run_probe
-from ha.custom.supervisor import log_end
 from ha.experiment.failures import unwrapped_errors
 from ha.spec import Experiment, Topology
 from ha.spec.operator_rules import as_system
@@ -32,6 +31,7 @@ from ha.spec.operators import Program
 from ha.spec.templates import Scope
 from ha.system import NotReadyError, StartFailedError, poll_ready
 from ha.system.engine import Engine, Launch
+from ha.system.logs import log_end
 from ha.world import Host, ProcessExit, World
 from ha.world.real.world import RealWorld
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -14,15 +13,13 @@ from ha.custom.node import SET_UP_MARK
 from ha.custom.probes import describe_status
 from ha.spec.system import SystemSpec
 from ha.system import NodePlan, Supervisor
-from ha.world import Evidence, HoldKind, ProcessExit, ProcessInfo, Signal, World
+from ha.system.logs import log_end
+from ha.world import Evidence, HoldKind, ProcessExit, ProcessInfo, Signal
 from ha.world.real.world import RealWorld
 
 _BACKOFF_S = 0.5
 _STOP_GRACE_MIN_S = 5.0
 """A database writes a checkpoint before it exits."""
-_LOG_LINES = 15
-_LINE_CHARACTERS = 300
-_OWN_LINE = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z process (started|ended) .*\n")
 
 
 class SystemSupervisor(Supervisor):
@@ -100,17 +97,3 @@ class SystemSupervisor(Supervisor):
 
     def log_end(self, node: str) -> str:
         return log_end(self.world, node, self.nodes[node].process)
-
-
-def log_end(world: World, node: str, process: str) -> str:
-    """Return the last lines of the latest start of a process that wrote any, as a paragraph of an error message."""
-    text, _ = world.read_log(node, process, 0)
-    starts = [part for part in _OWN_LINE.split(text)[::2] if part.strip()]
-    if not starts:
-        return f"\n    the log of {node} is empty"
-    lines = [_printable(line[:_LINE_CHARACTERS]) for line in starts[-1].rstrip().split("\n")[-_LOG_LINES:]]
-    return f"\n    the log of {node} ends with:" + "".join(f"\n      {line}" for line in lines)
-
-
-def _printable(line: str) -> str:
-    return "".join(c if c.isprintable() or c == "\t" else ascii(c)[1:-1] for c in line.removesuffix("\r"))

@@ -1,0 +1,25 @@
+"""The end of a process's log, for error messages."""
+
+from __future__ import annotations
+
+import re
+
+from ha.world import World
+
+_LOG_LINES = 15
+_LINE_CHARACTERS = 300
+_OWN_LINE = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z process (started|ended) .*\n")
+
+
+def log_end(world: World, node: str, process: str) -> str:
+    """Return the last lines of the latest start of a process that wrote any, as a paragraph of an error message."""
+    text, _ = world.read_log(node, process, 0)
+    starts = [part for part in _OWN_LINE.split(text)[::2] if part.strip()]
+    if not starts:
+        return f"\n    the log of {node} is empty"
+    lines = [_printable(line[:_LINE_CHARACTERS]) for line in starts[-1].rstrip().split("\n")[-_LOG_LINES:]]
+    return f"\n    the log of {node} ends with:" + "".join(f"\n      {line}" for line in lines)
+
+
+def _printable(line: str) -> str:
+    return "".join(c if c.isprintable() or c == "\t" else ascii(c)[1:-1] for c in line.removesuffix("\r"))
