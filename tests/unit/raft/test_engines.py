@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from ha.raft import ENGINES, NoLeaderError, OutcomeUnknownError, RequestTimeoutError, adapter
-from ha.spec import model
+from ha.spec import vocabulary
 from tests.unit.raft.cluster import Cluster, running_cluster
 from tests.unit.raft.schedules import OurMember, Schedule, StockMember, numbered
 
@@ -17,7 +17,7 @@ both_engines = pytest.mark.parametrize("engine", ENGINES)
 
 
 def test_every_engine_of_a_topology_but_etcd_exists() -> None:
-    assert [*ENGINES, "etcd"] == list(model.Engine.__args__)
+    assert [*ENGINES, "etcd"] == list(vocabulary.Engine.__args__)
 
 
 @both_engines
