@@ -38,7 +38,8 @@ def running_cluster(topology: str, home: Path) -> Iterator[Path]:
     try:
         assert done.returncode == 0, done.stderr
         yield home / f".local/state/ha/{topology}/kubeconfig"
-        logs = [log.read_text(errors="replace") for log in home.rglob("*.log") if "_" not in log.name]  # not of Pods
+        paths = home.glob(f".local/state/ha/{topology}/logs/*/*.log")  # the disks change while Pods are deleted
+        logs = [log.read_text(errors="replace") for log in paths if "_" not in log.name]  # not of Pods
         assert logs
         # The real node authorizer learns of a Pod through a watch. Until then it denies the kubelet, which tries again.
         text = re.sub(r".*no relationship found between node.*", "", "\n".join(logs)) if UP_OPTIONS else "\n".join(logs)
