@@ -13,3 +13,8 @@ cases:
     than 6 GiB}
 - {operations: 10000, tells: values, recorded: 9.0 ms}
 - {operations: 100000, tells: values, recorded: '133 ms, 94 MiB'}
+- {operations: 100000, tells: lists, at_most: 5s, memory_at_most_mib: 1024}
+- {operations: 1000000, tells: lists, growth_at_most: 15}
+- {operations: 100000, tells: lists, isolation: snapshot-isolation, at_most: 5s, memory_at_most_mib: 1024}
+- {operations: 10000, tells: lists, store: broken}
+- {operations: 100000, tells: lists, store: broken, at_most: 5s, memory_at_most_mib: 1024, growth_at_most: 15}
