@@ -44,13 +44,10 @@ def unexplained(
     has_real_control_plane: bool = False,
 ) -> list[ComponentExit]:
     """The exits of components that no fault explains, in order. The processes of Pods are ignored."""
-    components = {node.name: node.components for node in nodes}
     return [
         event
-        for event in events
-        if isinstance(event, ComponentExit)
-        and event.process in components.get(event.node, ())
-        and not any(_explains(fault, event) for fault in faults)
+        for event in _component_exits(events, nodes)
+        if not any(_explains(fault, event) for fault in faults)
         and not _is_reaction(event, faults)
         and not (has_real_control_plane and _lacked_api_server(event, events))
     ]
@@ -60,10 +57,13 @@ def before_faults(
     events: Sequence[Event], faults: Sequence[FaultRecord], nodes: Sequence[NodeRecord]
 ) -> list[ComponentExit]:
     """The exits of components before the first fault, whatever their cause."""
-    components = {node.name: node.components for node in nodes}
     first_s = min((fault.injected_s for fault in faults), default=inf)
-    exits = (event for event in events if isinstance(event, ComponentExit))
-    return [end for end in exits if end.at_s < first_s and end.process in components.get(end.node, ())]
+    return [end for end in _component_exits(events, nodes) if end.at_s < first_s]
+
+
+def _component_exits(events: Sequence[Event], nodes: Sequence[NodeRecord]) -> list[ComponentExit]:
+    components = {node.name: node.components for node in nodes}
+    return [one for one in events if isinstance(one, ComponentExit) and one.process in components.get(one.node, ())]
 
 
 def _is_reaction(end: ComponentExit, faults: Sequence[FaultRecord]) -> bool:
