@@ -270,7 +270,7 @@ def _chip(chip: Chip, x: float, y: float, width: float, node: str) -> Markup:
 
 
 def _fitted(label: str, letters: float) -> str:
-    """Shorten a long name in the middle: its end tells the nodes of a role apart."""
+    """Shorten a long name in the middle: its end distinguishes the nodes of a role."""
     room = int(letters)
     return label if len(label) <= room else f"{label[: (room - 1) // 2]}…{label[-(room // 2) :]}"
 

@@ -56,7 +56,7 @@ def _among_seen(index: int, key: Key, seen: list[int]) -> tuple[list[int], list[
             edges += (seen[position - 1], seen[position], WW, index, position)
     for reader, elements, own in key.reads:
         if own:
-            continue  # the ww edges of its own appends imply all that this read shows
+            continue  # the ww edges of the reader's appends already imply this read's edges
         position = len(elements)
         if position:
             edges += (seen[position - 1], reader, WR, index, position)
@@ -71,7 +71,7 @@ def _to_unseen(index: int, seen: list[int], readers: list[int], writers: list[in
     """Return the edges to the writers of unseen elements, flat."""
     edges = [(last, writer, WW) for last in seen[-1:] for writer in writers]
     is_writer = set(writers)
-    # A reader that also appends would reach itself through the junction, so it gets edges of its own. A second one is a
+    # A reader that also appends would reach itself through the junction, so it gets direct edges. A second one is a
     # lost update, for which one edge back to the first is enough.
     updaters = list(dict.fromkeys(reader for reader in readers if reader in is_writer))
     edges += [(first, writer, RW) for first in updaters[:1] for writer in writers if writer != first]
