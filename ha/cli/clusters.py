@@ -8,8 +8,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from tempfile import NamedTemporaryFile
+from tempfile import TemporaryFile
 from time import monotonic  # noqa: TID251  (the time that the user waited)
+from typing import IO
 
 import trio
 
@@ -20,6 +21,7 @@ from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.json_output import show_json
 from ha.cli.local_clusters import (
     CANNOT_START,
+    LOCKED,
     NOT_READY,
     Condition,
     DamagedError,
@@ -88,27 +90,23 @@ def _start(cluster: LocalCluster, topology: Topology) -> SystemState:
     root = cluster.log.parent
     try:
         root.mkdir(parents=True, exist_ok=True)
-        log = NamedTemporaryFile(dir=root, prefix=f"{cluster.name}.", suffix=".log", delete=False)  # noqa: SIM115
+        first = TemporaryFile(dir=root)  # noqa: SIM115  (it has no name, so no signal can leave it behind)
     except OSError as error:
         raise CommandError(f"{root}: cannot store a cluster: {error.strerror}", errors.BAD_INPUT) from error
-    draft = Path(log.name)  # the keeper renames it when it holds the lock
-    keeper = KeeperArguments(name=cluster.name, log=str(draft), topology=topology)
+    keeper = KeeperArguments(name=cluster.name, topology=topology)
     limit_s = _UP_LIMIT_S + (topology.system.ready_within_s if topology.system else 0.0)
-    with log:
+    with first:
         try:
-            pid, started = daemon.spawn("ha.cli.keeper", [keeper.encode()], log)
+            pid, started = daemon.spawn("ha.cli.keeper", [keeper.encode()], first)
             with StepProgress(progress_console(), f"starting {cluster.name}") as progress:
-                state = run_interruptible(partial(_wait_ready, cluster, pid, started, draft, progress, limit_s))
+                state = run_interruptible(partial(_wait_ready, cluster, pid, started, first, progress, limit_s))
             if state is not None:
                 return state
-            log.seek(0)
-            output = log.read().decode(errors="replace").strip().splitlines()
+            output = _output(cluster, first)
         except InterruptedByUserError as error:
-            if not draft.exists() and cluster.keeper() is None:  # the keeper held the lock and has ended
+            if LOCKED in _read(first) and cluster.keeper() is None:
                 cluster.remove(with_log=True)
             raise CommandError(str(error), errors.INTERRUPTED) from error
-        finally:
-            draft.unlink(missing_ok=True)
     reason, code = _failure(output)
     if cluster.keeper() is not None:
         raise CommandError(reason, errors.BAD_INPUT)
@@ -126,7 +124,7 @@ def _failure(output: Sequence[str]) -> tuple[str, int]:
 
 
 async def _wait_ready(
-    cluster: LocalCluster, pid: int, started: str, draft: Path, progress: StepProgress, limit_s: float
+    cluster: LocalCluster, pid: int, started: str, first: IO[bytes], progress: StepProgress, limit_s: float
 ) -> SystemState | None:
     """The cluster of this keeper when it is ready; None if the keeper ended. Its last log line is the progress."""
     try:
@@ -136,7 +134,7 @@ async def _wait_ready(
                     state = cluster.state()
                     if state is not None and state.pid == pid:
                         return state
-                progress.show(_last_line(draft) or _last_line(cluster.log))
+                progress.show("".join(_output(cluster, first)[-1:]))
                 await trio.sleep(_POLL_S)
     except BaseException:
         with trio.CancelScope(shield=True):
@@ -146,12 +144,18 @@ async def _wait_ready(
     return None
 
 
-def _last_line(log: Path) -> str:
-    try:
-        lines = log.read_text(errors="replace").splitlines()
-    except FileNotFoundError:
-        return ""
-    return lines[-1] if lines else ""
+def _output(cluster: LocalCluster, first: IO[bytes]) -> list[str]:
+    """The lines that a keeper has printed: to `first` until it held the lock, and then to the log of its cluster."""
+    text, is_locked, _ = _read(first).partition(LOCKED)
+    if is_locked:
+        with suppress(FileNotFoundError):  # `ha down` has deleted it
+            text += cluster.log.read_text(errors="replace")
+    return text.strip().splitlines()
+
+
+def _read(file: IO[bytes]) -> str:
+    """Read through a new descriptor, because the keeper shares the position of this one."""
+    return Path(f"/proc/self/fd/{file.fileno()}").read_text(errors="replace")
 
 
 def down(arguments: argparse.Namespace) -> int:

@@ -9,14 +9,13 @@ from __future__ import annotations
 import shutil
 import sys
 from functools import partial
-from pathlib import Path
 from pkgutil import resolve_name
 from secrets import randbelow
 
 import msgspec
 
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
-from ha.cli.local_clusters import CANNOT_START, NOT_READY, KeeperArguments, LocalCluster, local_cluster
+from ha.cli.local_clusters import CANNOT_START, LOCKED, NOT_READY, KeeperArguments, LocalCluster, local_cluster
 from ha.experiment import worlds
 from ha.experiment.keep import Describe, ServePage, serve_system
 from ha.spec import Topology
@@ -35,7 +34,10 @@ def _main(arguments: KeeperArguments) -> int:
         print(cluster.explain())
         return 1
     with lock:
-        Path(arguments.log).replace(cluster.log)
+        with cluster.log.open("wb") as log:
+            cluster.log.chmod(0o600)
+            print(LOCKED, flush=True)
+            daemon.redirect(log)
         if cluster.directory.exists():
             shutil.rmtree(cluster.directory)
         cluster.directory.mkdir(mode=0o700)  # it contains the Secrets of the cluster

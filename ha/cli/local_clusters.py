@@ -27,6 +27,8 @@ from ha.world.real import daemon
 
 NOT_READY, CANNOT_START = "not ready: ", "cannot start: "
 """These begin the last message of a keeper, which may have several lines. The second: the user's file is wrong."""
+LOCKED = "locked; the output continues in the log"
+"""What a keeper prints when it owns the name."""
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
@@ -47,7 +49,6 @@ class KeeperArguments(msgspec.Struct, frozen=True, kw_only=True):
     """What ``ha up`` passes to the keeper, as one argument."""
 
     name: str
-    log: str
     topology: Topology
 
     def encode(self) -> str:

@@ -37,6 +37,12 @@ def spawn(module: str, arguments: Sequence[str], output: IO[bytes]) -> tuple[int
     return process.pid, _start_time(process.pid) or ""
 
 
+def redirect(output: IO[bytes]) -> None:
+    """Send all further output of this process and its new children to a file."""
+    for stream in (sys.stdout, sys.stderr):
+        os.dup2(output.fileno(), stream.fileno())
+
+
 def identity() -> tuple[int, str]:
     """Pid and start time of this process."""
     return os.getpid(), _start_time(os.getpid()) or ""
