@@ -287,13 +287,37 @@ class HashResult(msgspec.Struct, frozen=True):
     compact_revision: int
 
 
-class Member(msgspec.Struct, frozen=True, rename={"id": "ID", "peer_urls": "peerURLs", "client_urls": "clientURLs"}):
-    """An entry of the member list."""
+_MEMBER_NAMES = {"id": "ID", "peer_urls": "peerURLs", "client_urls": "clientURLs", "is_learner": "isLearner"}
+
+
+class Member(msgspec.Struct, frozen=True, omit_defaults=True, rename=_MEMBER_NAMES):
+    """An entry of the member list. A member that was added and has not started has no name and no client URLs."""
 
     id: int = 0
     name: str = ""
     peer_urls: list[str] = []
     client_urls: list[str] = []
+    is_learner: bool = False
+
+
+class MemberAddRequest(msgspec.Struct, frozen=True, rename=_MEMBER_NAMES):
+    peer_urls: list[str] = []
+    is_learner: bool = False
+
+
+class MemberRequest(msgspec.Struct, frozen=True, rename=_MEMBER_NAMES):
+    """Removes or promotes a member."""
+
+    id: int = 0
+
+
+class MemberUpdateRequest(msgspec.Struct, frozen=True, rename=_MEMBER_NAMES):
+    id: int = 0
+    peer_urls: list[str] = []
+
+
+class MoveLeaderRequest(msgspec.Struct, frozen=True, rename={"target_id": "targetID"}):
+    target_id: int = 0
 
 
 def request_ops(ops: Sequence[Op]) -> list[RequestOp]:

@@ -48,6 +48,10 @@ from ha.etcd.api import (
     LeaseInfo,
     LeaseRevokeRequest,
     Member,
+    MemberAddRequest,
+    MemberRequest,
+    MemberUpdateRequest,
+    MoveLeaderRequest,
     Op,
     PutRequest,
     RangeRequest,
@@ -74,6 +78,7 @@ from ha.etcd.responses import (
     KeepAliveLine,
     LeaseGrantResponse,
     LeasesResponse,
+    MemberAddResponse,
     MembersResponse,
     PutResponse,
     RangeResponse,
@@ -203,6 +208,28 @@ class EtcdClient:
 
     async def member_list(self) -> list[Member]:
         return (await self._call(MembersResponse, "/v3/cluster/member/list", {}, idempotent=True)).members
+
+    async def member_add(self, peer_url: str, *, is_learner: bool = False) -> MemberAddResponse:
+        """Add a member. Return it with its new id, and all members. Start it afterwards."""
+        return await self._call(MemberAddResponse, "/v3/cluster/member/add", MemberAddRequest([peer_url], is_learner))
+
+    async def member_remove(self, member_id: int) -> list[Member]:
+        """Remove a member, and return the others."""
+        return (await self._call(MembersResponse, "/v3/cluster/member/remove", MemberRequest(member_id))).members
+
+    async def member_promote(self, member_id: int) -> list[Member]:
+        """Make a learner a voter, and return all members. Raises EtcdError if it has not caught up."""
+        return (await self._call(MembersResponse, "/v3/cluster/member/promote", MemberRequest(member_id))).members
+
+    async def member_update(self, member_id: int, peer_url: str) -> list[Member]:
+        """Change the peer URL of a member, and return all members."""
+        request = MemberUpdateRequest(member_id, [peer_url])
+        return (await self._call(MembersResponse, "/v3/cluster/member/update", request)).members
+
+    async def move_leader(self, leader: Address, member_id: int) -> None:
+        """Pass the leadership to a voter. `leader` is the leader's endpoint, and must be an address of this client."""
+        path = "/v3/maintenance/transfer-leadership"
+        await self._request_one(leader, HeaderResponse, path, MoveLeaderRequest(member_id))
 
     # Watches
 

@@ -46,6 +46,23 @@ TOO_MANY_REQUESTS = GrpcStatus(RESOURCE_EXHAUSTED, "etcdserver: too many request
 NO_SPACE = GrpcStatus(RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
 NO_LEADER = GrpcStatus(UNAVAILABLE, "etcdserver: no leader")
 TIMEOUT = GrpcStatus(UNAVAILABLE, "etcdserver: request timed out")
+MEMBER_EXISTS = GrpcStatus(FAILED_PRECONDITION, "etcdserver: member ID already exist")
+PEER_URL_EXISTS = GrpcStatus(FAILED_PRECONDITION, "etcdserver: Peer URLs already exists")
+NOT_ENOUGH_STARTED = GrpcStatus(
+    FAILED_PRECONDITION, "etcdserver: re-configuration failed due to not enough started members"
+)
+BAD_MEMBER_URLS = GrpcStatus(INVALID_ARGUMENT, "etcdserver: given member URLs are invalid")
+MEMBER_NOT_FOUND = GrpcStatus(NOT_FOUND, "etcdserver: member not found")
+NOT_A_LEARNER = GrpcStatus(FAILED_PRECONDITION, "etcdserver: can only promote a learner member")
+LEARNER_NOT_READY = GrpcStatus(
+    FAILED_PRECONDITION, "etcdserver: can only promote a learner member which is in sync with leader"
+)
+TOO_MANY_LEARNERS = GrpcStatus(FAILED_PRECONDITION, "etcdserver: too many learner members in cluster")
+UNHEALTHY = GrpcStatus(UNAVAILABLE, "etcdserver: unhealthy cluster")
+NOT_FOR_LEARNER = GrpcStatus(UNAVAILABLE, "etcdserver: rpc not supported for learner")
+NOT_LEADER = GrpcStatus(FAILED_PRECONDITION, "etcdserver: not leader")
+BAD_TRANSFEREE = GrpcStatus(FAILED_PRECONDITION, "etcdserver: bad leader transferee")
+TRANSFER_TIMEOUT = GrpcStatus(UNKNOWN, "etcdserver: request timed out, leader transfer took too long")
 STALE_LESSOR = GrpcStatus(FAILED_PRECONDITION, "ha: a later leader expires the leases")
 UNKNOWN_COMMAND = GrpcStatus(INTERNAL, "ha: unknown command")
 
@@ -82,7 +99,9 @@ class FutureRevisionError(EtcdError):
 
 def make_error(code: int, message: str) -> EtcdError:
     """Return the exception for an error response."""
-    definite = code not in _INDEFINITE or message == NO_LEADER.message  # without a leader nothing was proposed
+    if message == UNHEALTHY.message:
+        return EtcdError(code, message, definite=True)  # a refusal: the client must not try the other members
+    definite = code not in _INDEFINITE or message in (NO_LEADER.message, NOT_FOR_LEARNER.message)  # not proposed
     if message == NO_SPACE.message:
         definite = False  # etcd applies the write that exceeds its quota, and then returns this error
     kind = EtcdUnavailableError if code == UNAVAILABLE else EtcdError

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from functools import partial
 from hashlib import sha1
 from math import ceil
+from typing import Literal
 
 import msgspec
 import trio
@@ -56,6 +57,12 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """How long a request may wait for consensus. None: 5 s and two election timeouts, as in etcd."""
     is_hardened: bool = True
     """False: react to failures as etcd 3.5 does (`ha.raft.replica`). Only for the engine ``pysyncobj``."""
+    initial_cluster_state: Literal["new", "existing"] = "new"
+    """What an empty disk means. ``existing``: the member was added to a running cluster, and `members` lists it all."""
+    force_new_cluster: bool = False
+    """At each start, keep what is committed and remove all other members."""
+    strict_reconfig_check: bool = True
+    """Refuse a change of the membership that would cost the quorum."""
 
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:

@@ -156,6 +156,11 @@ class MembersResponse(HeaderResponse, frozen=True):
     members: list[Member] = []
 
 
+class MemberAddResponse(HeaderResponse, frozen=True):
+    member: Member = msgspec.field(default_factory=Member)
+    members: list[Member] = []
+
+
 class SnapshotResponse(HeaderResponse, frozen=True):
     """A part of a database. `remaining_bytes` follow."""
 
