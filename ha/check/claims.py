@@ -15,7 +15,7 @@ import msgspec
 from ha.history.result import Claim, Degradation, Recovery, Unavailability, Window
 from ha.spec import Bound, Checker, DegradationBounds, Expect, OperationBounds, PercentBound
 
-TIMED: frozenset[Checker] = frozenset({"crash", "ready", "liveness", "availability", "recovery"})
+TIMED: frozenset[Checker] = frozenset({"crash", "ready", "liveness", "availability", "recovery", "repair"})
 """Checkers whose claims depend on time limits.
 
 A crash is among them: the kubelet restarts a component that misses its liveness probe, and components give up when the

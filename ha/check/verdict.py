@@ -28,7 +28,7 @@ from ha.history import Operation
 from ha.history.result import Claim, FaultRecord, Verdict
 from ha.spec import Checker, Conviction
 
-_LIMITS = ("availability", "recovery", "liveness")
+_LIMITS = ("availability", "recovery", "liveness", "repair", "loss")
 """Checkers of the limits that an experiment sets."""
 _PROMISES = ("linearizability", "durability", "transactions")
 """Checkers of what a user's system promises. The measurement of such a claim is a sentence."""

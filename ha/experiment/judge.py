@@ -307,7 +307,7 @@ def _count_lost(
 
 def _expected_violation(scenario: Scenario) -> Conviction | None:
     """The violation that the experiment claims for the engine of this run."""
-    claimed = scenario.experiment.expect.conviction
+    claimed = scenario.experiment.expect.expected_violation
     if scenario.topology.system is not None:
         return claimed
     return claimed if claimed is not None and claimed.engine == scenario.topology.etcd.engine else None

@@ -28,6 +28,7 @@ __all__ = [
     "MemberDigests",
     "MemberHash",
     "MemberSample",
+    "MembersChange",
     "NodeCondition",
     "NodeReady",
     "ObserverChange",
@@ -40,6 +41,7 @@ __all__ = [
     "ProcessRestart",
     "ReadyChange",
     "Revision",
+    "Rollback",
     "StaleConnections",
 ]
 
@@ -178,6 +180,30 @@ class MemberSample(_Event, frozen=True, tag="member"):
     term: int | None = None
     leader: str | None = None
     revision: int | None = None
+
+
+class MembersChange(_Event, frozen=True, tag="members"):
+    """The store reports other members than before. Both lists have names of members, sorted."""
+
+    voters: list[str]
+    learners: list[str] = []
+
+
+class Rollback(_Event, frozen=True, tag="rollback"):
+    """A repair abandoned the store's history after `kept_revision`.
+
+    No response before `at_s` comes from the repaired store, and the old one accepts no write after `until_s`.
+    """
+
+    until_s: float
+    cause: str
+    """The step, such as ``restore-snapshot``."""
+    kept_revision: int
+    """The revision of the snapshot, or the last one that the surviving member has."""
+    first_revision: int = 0
+    """The revision of the repaired store before its first write, if a bump raised it. 0: `kept_revision`."""
+    saved_s: float | None = None
+    """When the snapshot was saved. It may be older than an earlier rollback. None: the state is that of a member."""
 
 
 class BackendChange(_Event, frozen=True, tag="backend"):
@@ -354,6 +380,8 @@ Event: TypeAlias = (
     | LeaderClaim
     | NodeReady
     | MemberSample
+    | MembersChange
+    | Rollback
     | BackendChange
     | LeaseChange
     | NodeCondition

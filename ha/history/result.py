@@ -10,7 +10,7 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
-from ha.history import Event, Operation, Outcome
+from ha.history import Event, Operation, Outcome, Rollback
 from ha.spec import Checker, Topology
 
 Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
@@ -257,6 +257,48 @@ class Claim(msgspec.Struct, frozen=True, kw_only=True):
     """For an isolation level: an example of each kind of violation."""
 
 
+class AbandonedWrite(msgspec.Struct, frozen=True, kw_only=True):
+    """An acknowledged write that a repair discarded."""
+
+    key: str
+    value: str | None
+    """None: a deletion."""
+    revision: int
+    acknowledged_s: float
+
+
+class Loss(msgspec.Struct, frozen=True, kw_only=True):
+    """The acknowledged writes of the workloads that the repairs of a run discarded. Defined in `ha.check.epochs`."""
+
+    writes: int
+    uncertain: int = 0
+    """Further acknowledged writes that may be lost: their responses do not show which history they belong to."""
+    span_s: float = 0.0
+    """From the first lost write to the last. With several rollbacks: the sum."""
+    first_s: float | None = None
+    last_s: float | None = None
+    keys: int = 0
+    """How many keys the lost writes changed."""
+    shown: list[AbandonedWrite] = []
+    """The first 100 lost writes."""
+    is_verified: bool = True
+    """False: the store could not be read at the end, so more may be lost."""
+
+
+class Repair(msgspec.Struct, frozen=True, kw_only=True):
+    """How long the steps of a run took, and what they lost. Defined in `ha.check.repair`."""
+
+    start_s: float
+    """The first permanent fault, or the first step that changes the cluster."""
+    steps_s: float | None
+    """From `start_s` to the end of the last step. None: a step failed, or did not run."""
+    writes_s: float | None
+    """From `start_s` to the end of the last outage of writes. 0: there was none. None: it did not end."""
+    rollbacks: list[Rollback] = []
+    loss: Loss | None = None
+    """None: there was no rollback, so nothing may be lost."""
+
+
 class NodeRecord(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     role: str
@@ -329,6 +371,11 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """For each of `PHASES`: the longest time over all faults. None also if it did not end after one of them."""
     recoveries: list[Recovery]
     faults: list[FaultRecord]
+    repair: Repair | None = None
+    """None: the run had no steps."""
+    down: list[str] = []
+    """What does not work at the end, sorted: ``cluster`` if it serves no consistent read, and each ``node/component``.
+    Nodes that a permanent fault destroyed or a step removed are not listed."""
     nodes: list[NodeRecord]
     world: str
     engine: str

@@ -175,7 +175,7 @@ def _systems() -> Iterator[str]:
 
 
 def _section(spec: Experiment) -> str:
-    if spec.expect.conviction is not None:
+    if spec.expect.expected_violation is not None:
         return "engine"
     kinds = [FAULT_KINDS[fault.fault] for fault in spec.faults]
     if any(kind.link for kind in kinds):
@@ -226,8 +226,8 @@ def _limits(expect: Expect) -> Iterator[str]:
                 yield f"{what} outage of {GROUPS[group]} {_limit(bound)}"
     for phase, bound in expect.recovery.items():
         yield f"{phase.replace('_', ' ')} {_limit(bound)}"
-    if expect.conviction is not None:
-        engine, by = expect.conviction.engine, expect.conviction.by
+    if expect.expected_violation is not None:
+        engine, by = expect.expected_violation.engine, expect.expected_violation.by
         yield f"{by} finds a violation of {engine}; on any other engine (`--engine`) the invariants hold"
 
 

@@ -20,7 +20,7 @@ from ha.report import text
 from ha.report.fault_text import describe
 from ha.spec import Checker
 
-_LIMITS = ("availability", "recovery", "liveness")
+_LIMITS = ("availability", "recovery", "liveness", "repair", "loss")
 """The checkers of limits on time."""
 _LONG_OUTAGE_S = 1.0
 _SERVED_SHARE = 0.9

@@ -12,7 +12,7 @@ from ha.spec.benchmarks import (
     StoreThroughput,
 )
 from ha.spec.engine_fields import Etcd, LoadBalancer
-from ha.spec.expect import Bound, Conviction, DegradationBounds, Expect, OperationBounds, PercentBound
+from ha.spec.expect import Bound, Conviction, CountBound, DegradationBounds, Expect, OperationBounds, PercentBound
 from ha.spec.model import (
     Branch,
     Experiment,
@@ -63,6 +63,7 @@ __all__ = [
     "ClientSpec",
     "Component",
     "Conviction",
+    "CountBound",
     "DegradationBounds",
     "Direction",
     "Engine",

@@ -1,4 +1,4 @@
-"""What an experiment expects: limits of outages, degradation and recovery, or a violation."""
+"""What an experiment expects: limits of outages, recovery, repair and loss, or a violation."""
 
 from __future__ import annotations
 
@@ -55,19 +55,42 @@ class DegradationBounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True,
     ] = field(name="slow", default=None)
 
 
+class CountBound(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Limits of a number."""
+
+    at_most: Annotated[Annotated[int, Meta(ge=0)] | None, Meta(description="Upper limit.")] = None
+    at_least: Annotated[Annotated[int, Meta(ge=0)] | None, Meta(description="Lower limit.")] = None
+
+
+class LossBounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Limits of the acknowledged writes that a restore or a forced new cluster discards."""
+
+    writes: Annotated[CountBound | None, Meta(description="How many writes are lost.")] = None
+    span: Annotated[Bound | None, Meta(description="The time from the first lost write to the last.")] = None
+
+
+class RepairBounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Limits of a repair. It begins with the first permanent fault, or the first step that changes the cluster."""
+
+    steps: Annotated[Bound | None, Meta(description="Until the last step has ended.")] = None
+    writes: Annotated[Bound | None, Meta(description="Until writes succeed again.")] = None
+
+
 class Conviction(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """For an experiment that claims that an engine or a System is broken. A run passes if the checker reports a
-    violation and fails if it does not. Other violations are shown but do not count. With any other engine the field has
-    no effect, and every invariant must hold.
+    """For an experiment that claims that an engine, a System or a procedure is broken. A run passes if the checker
+    reports a violation and fails if it does not. Other violations are shown but do not count. With another engine than
+    `engine` the field has no effect, and every invariant must hold.
     """
 
-    engine: Annotated[Engine | None, Meta(description="The broken engine. Required, except for a System.")] = None
+    engine: Annotated[
+        Engine | None, Meta(description="The broken engine. Required, except for a System and with steps.")
+    ] = None
     by: Annotated[SafetyChecker, Meta(description="The checker that must report a violation.")]
 
 
 class Expect(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Limits that an experiment adds to the invariants. The invariants must hold in every run (the history is
-    linearizable, no acknowledged write is lost), unless `conviction` expects a violation.
+    linearizable, no acknowledged write is lost), unless `violation` expects one.
     """
 
     unavailability: Annotated[
@@ -85,6 +108,31 @@ class Expect(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
         dict[Phase, Bound],
         Meta(description="Limits of recovery, by phase: from the injection to the end of the phase."),
     ] = {}
-    conviction: Annotated[
+    repair: Annotated[RepairBounds | None, Meta(description="Limits of the time that the steps take.")] = None
+    lost: Annotated[
+        LossBounds | None,
+        Meta(
+            description="Limits of the writes that a restore or a forced new cluster discards. Default: they are "
+            "reported, without a limit. Any other loss is a violation."
+        ),
+    ] = None
+    down: Annotated[
+        list[str],
+        Meta(
+            description="What must be down at the end: cluster, or components as kube-apiserver, control-plane-2 or "
+            "control-plane-2/etcd. Without cluster, everything else must be ready."
+        ),
+    ] = []
+    violation: Annotated[
         Conviction | None, Meta(description="The violation that must be found. Default: none may be found.")
     ] = None
+    conviction: Annotated[Conviction | None, Meta(description="Another name of violation.")] = None
+
+    @property
+    def expected_violation(self) -> Conviction | None:
+        return self.violation or self.conviction
+
+    @property
+    def violation_path(self) -> str:
+        """The field of `expected_violation`, as the file names it."""
+        return "expect.violation" if self.violation else "expect.conviction"

@@ -145,10 +145,10 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
     check_measurable(spec, report)
     if spec.expect.recovery and not spec.faults:
         report("expect.recovery", "there is no fault to recover from", allowed="at least one fault")
-    claimed = spec.expect.conviction
+    claimed = spec.expect.expected_violation
     if claimed is not None and claimed.by == "committed" and claimed.engine in REAL_ENGINES:
         message = "the checker committed needs digests of the log, which the real etcd does not have"
-        report("expect.conviction.by", message, allowed="another checker or another engine")
+        report(f"{spec.expect.violation_path}.by", message, allowed="another checker or another engine")
     if spec.liveness is not None:
         report_duplicates(spec.liveness.core, "liveness.core", "node", report)
 
@@ -339,10 +339,10 @@ def _check_needs_no_api(topology: Topology, spec: Experiment, report: Report) ->
         if WORKLOADS[workload.type].api:
             allowed = f"{able}; or a topology with a control plane"
             report(f"workloads[{i}].type", f"{message} for a {workload.type} workload", allowed=allowed)
-    claimed = spec.expect.conviction
+    claimed = spec.expect.expected_violation
     if claimed is not None and claimed.by in _CHECKERS_OF_API:
         allowed = "another checker, or a topology with a control plane"
-        report("expect.conviction.by", f"{message} for the checker {claimed.by}", allowed=allowed)
+        report(f"{spec.expect.violation_path}.by", f"{message} for the checker {claimed.by}", allowed=allowed)
     for phase in _PHASES_OF_API:
         if phase in spec.expect.recovery:
             report(f"expect.recovery.{phase}", message, allowed="raft_election, first_write")
@@ -442,7 +442,7 @@ def advice(scenario: Scenario) -> list[str]:
     has_paths = any("/" in name or name.endswith((".yaml", ".yml")) for name in spec.topologies)  # maybe to this one
     if topology.name not in spec.topologies and not has_paths:
         notes.append(f"{spec.name} makes its claim for {', '.join(spec.topologies)}, not for {topology.name}")
-    if (claimed := spec.expect.conviction) is not None and claimed.engine != topology.etcd.engine:
+    if (claimed := spec.expect.expected_violation) is not None and claimed.engine != topology.etcd.engine:
         notes.append(f"{spec.name} expects a violation of {claimed.engine}; {topology.etcd.engine} must have none")
     if topology.control_plane.engine == "kubernetes" and nearest_preset(topology.timings) == "fast":
         notes.append("a real API server starts no sooner with fast timings, and drops a silent member no sooner")

@@ -208,13 +208,14 @@ def _check_expectations(spec: SystemSpec, run: Experiment, report: Report) -> No
         if phase not in phases:
             reason = "needs a role with the probe 'leader'" if phase == "raft_election" else "is a phase of Kubernetes"
             report(f"expect.recovery.{phase}", reason, allowed=", ".join(phases))
-    if (violation := run.expect.conviction) is not None:
+    if (violation := run.expect.expected_violation) is not None:
         if violation.engine is not None:
-            report("expect.conviction.engine", f"found {violation.engine!r}, but a System has none", allowed="only by")
+            message = f"found {violation.engine!r}, but a System has none"
+            report(f"{run.expect.violation_path}.engine", message, allowed="only by")
         tested = [PROMISES[name].checker for name in spec.promises if name not in untested_promises(spec, run)]
         if tested and violation.by not in tested:
             message = f"found {violation.by!r}, which checks no promise of {spec.name!r} under these workloads"
-            report("expect.conviction.by", message, allowed=join_or(list(dict.fromkeys(tested))))
+            report(f"{run.expect.violation_path}.by", message, allowed=join_or(list(dict.fromkeys(tested))))
 
 
 def _check_workload(spec: SystemSpec, workload: Workload, path: str, report: Report) -> None:

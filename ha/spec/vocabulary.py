@@ -178,6 +178,7 @@ SafetyChecker: TypeAlias = Literal[
     "convergence",
     "watch-guarantees",
     "watch-cache",
+    "abandoned-history",
     "takeovers",
     "pods",
     "endpoints",
@@ -187,8 +188,8 @@ SafetyChecker: TypeAlias = Literal[
     "ready",
 ]
 """Checkers of invariants, which hold in every run."""
-Checker: TypeAlias = Literal[SafetyChecker, "liveness", "availability", "recovery"]
-"""All checkers. The last three check what an experiment expects."""
+Checker: TypeAlias = Literal[SafetyChecker, "liveness", "availability", "recovery", "repair", "loss"]
+"""All checkers. Those after `SafetyChecker` check what an experiment expects."""
 Internal: TypeAlias = Literal["monitors", "small-buffers", "hiccups"]
 """What a simulation can add to the components."""
 

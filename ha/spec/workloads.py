@@ -100,12 +100,12 @@ def check_measurable(spec: Experiment, report: Report) -> None:
     if "pods_running_elsewhere" in spec.expect.recovery and "deployment" not in kinds:
         path = "expect.recovery.pods_running_elsewhere"
         report(path, "no workload runs Pods", allowed=_workload_of_type(["deployment"]))
-    if spec.expect.conviction is not None:
-        checker = spec.expect.conviction.by
+    if spec.expect.expected_violation is not None:
+        checker = spec.expect.expected_violation.by
         feeding = [name for name, kind in WORKLOADS.items() if checker in kind.checkers]
         if feeding and not kinds.keys() & set(feeding):
             message = f"no workload records what the checker {checker} needs"
-            report("expect.conviction.by", message, allowed=_workload_of_type(feeding))
+            report(f"{spec.expect.violation_path}.by", message, allowed=_workload_of_type(feeding))
 
 
 def check_on_kubernetes(spec: Experiment, report: Report) -> None:
@@ -114,8 +114,8 @@ def check_on_kubernetes(spec: Experiment, report: Report) -> None:
         if workload.type in SYSTEM_ONLY:
             allowed = ", ".join(name for name in WORKLOADS if name not in SYSTEM_ONLY)
             report(f"workloads[{i}].type", f"a {workload.type} workload needs a file of kind System", allowed=allowed)
-    if spec.expect.conviction is not None and spec.expect.conviction.engine is None:
-        report("expect.conviction.engine", "is missing", allowed="one of " + ", ".join(get_args(Engine)))
+    if spec.expect.expected_violation is not None and spec.expect.expected_violation.engine is None:
+        report(f"{spec.expect.violation_path}.engine", "is missing", allowed="one of " + ", ".join(get_args(Engine)))
 
 
 def _types_with(group: OperationGroup) -> list[WorkloadType]:
