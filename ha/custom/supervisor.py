@@ -37,9 +37,6 @@ class SystemSupervisor(Supervisor):
         self.given_up: set[str] = set()
         """Nodes whose process has exited, and is not restarted."""
 
-    def is_on(self, node: str) -> bool:
-        return node not in self._off
-
     def is_set_up(self, node: str) -> bool:
         return self._marks[node].exists()
 

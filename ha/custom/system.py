@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 
 import trio
@@ -17,9 +17,9 @@ from ha.history import Operation
 from ha.spec import Experiment, Scenario, Topology
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.system import SystemSpec
-from ha.system import EventLog, Findings, NotReadyError, StartFailedError, Supervisor, System
+from ha.system import EventLog, Findings, NotReadyError, StartFailedError, StepCall, Supervisor, System
 from ha.workload import Context, Driver
-from ha.world import Credentials, Host, Random, World
+from ha.world import Credentials, Evidence, Host, Random, World
 from ha.world.real.world import RealWorld
 
 _POLL_S = 0.1
@@ -32,6 +32,7 @@ class RunningSystem:
     """The nodes of a user's system. See `ha.system.Running` for the methods."""
 
     credentials: Mapping[int, Credentials] = {}
+    steps: Mapping[str, Callable[[StepCall], Awaitable[Evidence]]] = {}
 
     def __init__(self, world: RealWorld, system: SystemSpec, *, disk_faults: bool, counts_lateness: bool) -> None:
         self._system, self._counts_lateness = system, counts_lateness

@@ -43,6 +43,9 @@ __all__ = [
     "Revision",
     "Rollback",
     "StaleConnections",
+    "StepBegin",
+    "StepEvent",
+    "StepOutcome",
 ]
 
 Outcome: TypeAlias = Literal["ok", "fail", "info"]
@@ -138,6 +141,44 @@ class FaultEvent(_Event, frozen=True, tag="fault"):
     attested: bool = False
     evidence: dict[str, object] = {}
     error: str | None = None
+
+
+StepOutcome: TypeAlias = Literal["ok", "refused", "failed", "timeout", "interrupted"]
+"""refused: as the step expects. interrupted: the run ended first."""
+
+
+class StepBegin(_Event, frozen=True, tag="step-begin"):
+    """A step began. A `StepEvent` with the same index follows when it ends."""
+
+    index: int
+    step: str
+    name: str = ""
+    target: str = ""
+    command: str = ""
+
+
+class StepEvent(_Event, frozen=True, tag="step"):
+    """A step that began at `at_s` has ended. So its consequences precede it in a file."""
+
+    index: int
+    """Its position among the steps."""
+    step: str
+    name: str = ""
+    target: str = ""
+    command: str = ""
+    """That of a ``run`` step."""
+    nodes: list[str] = []
+    took_s: float = 0.0
+    outcome: StepOutcome = "ok"
+    evidence: dict[str, object] = {}
+    output: str = ""
+    """What its command wrote, as printable text. The middle of a long output is left out."""
+    error: str | None = None
+
+    @property
+    def is_done(self) -> bool:
+        """Whether it ended as the experiment expects."""
+        return self.outcome in ("ok", "refused")
 
 
 class ProcessRestart(_Event, frozen=True, tag="restart"):
@@ -376,6 +417,8 @@ class PodRun(_Event, frozen=True, tag="pod-run"):
 Event: TypeAlias = (
     PhaseEvent
     | FaultEvent
+    | StepBegin
+    | StepEvent
     | ProcessRestart
     | LeaderClaim
     | NodeReady

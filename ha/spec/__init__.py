@@ -25,6 +25,7 @@ from ha.spec.model import (
     Topology,
     Workload,
 )
+from ha.spec.steps import Step
 from ha.spec.system import ClientSpec, Probe, Promise, RoleSpec, SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
@@ -45,6 +46,7 @@ from ha.spec.vocabulary import (
     Role,
     SafetyChecker,
     Seed,
+    StepName,
     TimingsName,
     TimingsPreset,
     WorkloadType,
@@ -95,6 +97,8 @@ __all__ = [
     "Seed",
     "SimulationCase",
     "SimulationSpeed",
+    "Step",
+    "StepName",
     "StoreThroughput",
     "SystemSpec",
     "Target",

@@ -22,9 +22,19 @@ from ha.spec.durations import parse_duration
 from ha.spec.model import Target, Topology
 from ha.spec.parse import Mapping, Node, Scalar, Sequence
 from ha.spec.problems import ROOT, Problems, join, nearest
+from ha.spec.schedule import FOREVER
 from ha.spec.system import SystemSpec
 from ha.spec.timings import PRESETS, Timings
-from ha.spec.types import describe_type, fields_of, is_duration, is_text, is_within_limits, struct_or_name, unwrap
+from ha.spec.types import (
+    describe_type,
+    fields_of,
+    is_duration,
+    is_text,
+    is_within_limits,
+    struct_or_name,
+    unwrap,
+    word_of,
+)
 from ha.spec.vocabulary import TimingsPreset
 
 S = TypeVar("S", bound=msgspec.Struct)
@@ -61,6 +71,8 @@ class _Converter:
         is_real = values is not None and getattr(values.get("control_plane"), "engine", None) == "kubernetes"
         if values is not None and (is_real or (type_.cls is Topology and values.get("programs"))):
             values.setdefault("network", "namespaces")
+        if values is not None and values.get("for_s") == FOREVER:
+            values |= {"for_s": None, "is_permanent": True}
         return _INVALID if values is None else type_.cls(**values)
 
     def _convert(self, node: Node, type_: inspect.Type, path: str) -> Value:
@@ -97,10 +109,13 @@ class _Converter:
     def _duration(self, node: Node, declared: inspect.Type, path: str) -> Value:
         type_ = unwrap(declared)
         assert isinstance(type_, inspect.FloatType)
+        words = [word] if (word := word_of(declared)) else []
+        if isinstance(node, Scalar) and node.value in words:
+            return node.value
         try:
             seconds = parse_duration(node.text if isinstance(node, Scalar) else "")
         except ValueError:
-            return self._wrong(node, declared, path)
+            return self._wrong(node, declared, path, names=words)
         return seconds if is_within_limits(seconds, type_) else self._wrong(node, declared, path)
 
     def _number(self, node: Node, type_: inspect.IntType | inspect.FloatType, path: str) -> Value:

@@ -9,7 +9,7 @@ import msgspec
 
 from ha.spec.control_plane import ControlPlane
 from ha.spec.expect import Bound, OperationBounds
-from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
+from ha.spec.model import Experiment, Scenario, Topology, Workload
 from ha.spec.system_rules import refuse_options
 from ha.spec.timings import PRESETS, nearest_preset, time_factor
 from ha.spec.vocabulary import (
@@ -168,9 +168,8 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
     def bound(limits: Bound) -> Bound:
         return Bound(at_most_s=scaled(limits.at_most_s), at_least_s=scaled(limits.at_least_s))
 
-    def fault(one: Fault) -> Fault:
-        times = {name: scaled(getattr(one, name)) for name in ("at_s", "for_s", "every_s")}
-        return msgspec.structs.replace(one, **times)
+    def times(one: msgspec.Struct, *names: str) -> dict[str, Any]:
+        return {name: scaled(getattr(one, name)) for name in names}
 
     expect, liveness = experiment.expect, experiment.liveness
     unavailability = {
@@ -190,7 +189,8 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
         experiment,
         duration_s=scaled(experiment.duration_s),
         observe_s=scaled(experiment.observe_s),
-        faults=[fault(one) for one in experiment.faults],
+        faults=[msgspec.structs.replace(one, **times(one, "at_s", "for_s", "every_s")) for one in experiment.faults],
+        steps=[msgspec.structs.replace(one, **times(one, "at_s", "after_s", "timeout_s")) for one in experiment.steps],
         expect=msgspec.structs.replace(
             expect, unavailability=unavailability, degradation=degradation, recovery=recovery
         ),

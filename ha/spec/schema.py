@@ -19,7 +19,7 @@ from ha.spec.model import Experiment, ScenarioFile, Target, Topology
 from ha.spec.system import SystemSpec
 from ha.spec.system_file import SystemFile
 from ha.spec.timings import PRESETS, Timings
-from ha.spec.types import fields_of, is_duration, is_text, struct_or_name, unwrap
+from ha.spec.types import fields_of, is_duration, is_text, struct_or_name, unwrap, word_of
 
 _Schema: TypeAlias = dict[str, Any]
 
@@ -76,7 +76,8 @@ def _field(field: inspect.Field, definitions: dict[str, _Schema]) -> _Schema:
 def _type(declared: inspect.Type, definitions: dict[str, _Schema]) -> _Schema:
     plain = unwrap(declared)
     if is_duration(declared):
-        return {"anyOf": [{"type": "string", "pattern": f"^{PATTERN}$"}, {"const": 0}]}
+        words = [{"const": word}] if (word := word_of(declared)) else []
+        return {"anyOf": [{"type": "string", "pattern": f"^{PATTERN}$"}, {"const": 0}, *words]}
     if is_text(declared):
         return {"type": ["string", "number", "boolean"]}
     if isinstance(plain, inspect.IntType | inspect.FloatType):

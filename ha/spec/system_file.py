@@ -10,6 +10,7 @@ from msgspec.structs import asdict
 
 from ha.spec.expect import Expect
 from ha.spec.model import Experiment, Fault, Target, Workload
+from ha.spec.steps import Steps
 from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import CLIENTS, Name, Period
 
@@ -29,6 +30,7 @@ class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     duration_s: Annotated[Period, Meta(description="How long the load runs.")] = field(name="duration")
     workloads: Annotated[list[Workload], Meta(description="The clients. Default: those that test the promises.")] = []
     faults: Annotated[list[Fault], Meta(description="The schedule. Empty: measure the undisturbed system.")]
+    steps: Steps = []
     missed_faults: Annotated[
         Literal["inconclusive", "ignored"],
         Meta(description="The verdict if a fault finds no target, comes too late or is not attested."),

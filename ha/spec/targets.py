@@ -7,10 +7,12 @@ are the vocabulary of Kubernetes, and `system_selectors` is that of a System.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from itertools import count
 from typing import Literal, NamedTuple, Protocol
 
 from ha.spec.model import Target, Topology
+from ha.spec.steps import NEW, STEP_KINDS, Step, target_of
 from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import ROLES, Component, Role
 
@@ -154,3 +156,22 @@ class Targets:
         assert component is not None, "only a component has a leader"
         leader = await find_leader(component)
         return [leader] if part == "leader" else [name for name in self.candidates(select) if name != leader]
+
+
+def new_node(topology: Topology, step: Step, used: Collection[str]) -> str:
+    """Return the machine that the target ``new`` of a step means. `used`: those that earlier steps have added."""
+    role = "control-plane" if STEP_KINDS[step.step].on == "control-planes" else topology.etcd_role
+    return next(name for i in count(topology.count(role) + 1) if (name := f"{role}-{i}") not in used)
+
+
+def added_nodes(topology: Topology, steps: Iterable[Step]) -> dict[str, Role]:
+    """Return the machines that steps add to a topology, or try to add, with their roles."""
+    added: dict[str, Role] = {}
+    used: set[str] = set()
+    for step in steps:
+        if topology.system is None and STEP_KINDS[step.step].adds and (target := target_of(step)) is not None:
+            name = new_node(topology, step, used) if target.select == NEW else target.select
+            if name not in topology.node_roles and NODE_NAME.fullmatch(name):
+                added[name] = next(role for role in ROLES if name.startswith(role))
+                used |= set() if step.refused else {name}
+    return added

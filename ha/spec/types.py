@@ -49,6 +49,12 @@ def is_text(type_: inspect.Type) -> bool:
     return _has_format(type_, "text")
 
 
+def word_of(type_: inspect.Type) -> str | None:
+    """Return the word that a file may write in place of a duration, such as ``forever``."""
+    word = (type_.extra or {}).get("word") if isinstance(type_, inspect.Metadata) else None
+    return None if word is None else str(word)
+
+
 def _has_format(type_: inspect.Type, name: str) -> bool:
     inner: inspect.Type | None = type_
     while isinstance(inner, inspect.Metadata | inspect.UnionType):
@@ -74,7 +80,8 @@ def describe_type(type_: inspect.Type) -> str:
     plain = unwrap(type_)
     if is_duration(type_):
         assert isinstance(plain, inspect.FloatType)
-        return f"a duration such as {EXAMPLES}" + _limits(plain, format_duration)
+        word = f", or {word_of(type_)}" if word_of(type_) else ""
+        return f"a duration such as {EXAMPLES}{_limits(plain, format_duration)}{word}"
     if isinstance(plain, inspect.IntType | inspect.FloatType):
         noun = "an integer" if isinstance(plain, inspect.IntType) else "a number"
         return noun + _limits(plain, str)

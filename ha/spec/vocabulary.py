@@ -71,6 +71,28 @@ FaultName: TypeAlias = Literal[
     "clock-offset",
     "clock-rate",
 ]
+StepName: TypeAlias = Literal[
+    "run",
+    "wait",
+    "stop",
+    "start",
+    "restart",
+    "add-member",
+    "promote-member",
+    "remove-member",
+    "move-leader",
+    "force-new-cluster",
+    "use-members",
+    "add-control-plane",
+    "remove-control-plane",
+    "change-binary",
+    "save-snapshot",
+    "restore-snapshot",
+    "compact",
+    "defragment",
+    "disarm-alarm",
+    "renew-certificates",
+]
 MomentName: TypeAlias = Literal["election", "snapshot-sent"]
 """Moments at which a fault may begin, apart from log lines."""
 MutantName: TypeAlias = Literal[

@@ -18,12 +18,13 @@ from ha.spec.durations import format_duration
 from ha.spec.load import API_VERSION
 from ha.spec.model import Scenario, Target, Topology
 from ha.spec.parse import plain_value
+from ha.spec.schedule import FOREVER, Fault
 from ha.spec.timings import Timings, differing, nearest_preset
 from ha.spec.types import fields_of, is_duration, unwrap
 from ha.spec.vocabulary import TimingsName
 
 _WIDTH = 110
-_WHOLE = ("topology", "experiment", "nodes", "roles", "files", "workloads", "faults")
+_WHOLE = ("topology", "experiment", "nodes", "roles", "files", "workloads", "faults", "steps")
 """Fields that always take several lines."""
 _Tree: TypeAlias = "str | float | list[_Tree] | dict[str, _Tree]"
 
@@ -70,11 +71,12 @@ def _timings(timings: Timings, name: TimingsName) -> _Tree:
 def _struct(value: msgspec.Struct) -> dict[str, _Tree]:
     """Return the fields that differ from their default."""
     fields = [(field, getattr(value, field.name)) for field in fields_of(type(value))]
-    return {
+    tree = {
         field.encode_name: _value(v, field.type)
         for field, v in fields
         if field.required or (v != field.default and not (field.default_factory in (list, dict) and not v))
     }
+    return {**tree, "for": FOREVER} if isinstance(value, Fault) and value.is_permanent else tree
 
 
 def _value(value: Any, type_: inspect.Type) -> _Tree:  # noqa: ANN401  (any value of a field)

@@ -6,7 +6,17 @@ supervisor  boots nodes, restarts their first processes, and signals them for fa
 start       the one way to start a system: `bring_up`
 """
 
-from ha.system.protocols import EventLog, Findings, NoLeaderSeenError, Running, Selection, Sighting, System
+from ha.system.protocols import (
+    EventLog,
+    Findings,
+    NoLeaderSeenError,
+    Running,
+    Selection,
+    Sighting,
+    StepCall,
+    StepFailedError,
+    System,
+)
 from ha.system.start import NotReadyError, StartFailedError, bring_up, poll_ready
 from ha.system.supervisor import NodePlan, Supervisor
 
@@ -20,6 +30,8 @@ __all__ = [
     "Selection",
     "Sighting",
     "StartFailedError",
+    "StepCall",
+    "StepFailedError",
     "Supervisor",
     "System",
     "bring_up",

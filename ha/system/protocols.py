@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ha.history import Event, Operation
-from ha.spec import Experiment, Scenario, Topology
+from ha.spec import Experiment, Scenario, Step, Topology
 from ha.system.supervisor import Supervisor
-from ha.world import Credentials, Host, Random, World
+from ha.world import Credentials, Evidence, Host, Random, World
 
 if TYPE_CHECKING:  # `ha status` needs neither
     from ha.check.checker import Checker
@@ -44,6 +44,14 @@ class Running(Protocol):
     credentials: Mapping[int, Credentials]
     """Those of its clients, for each port with TLS."""
     ready_limit_s: float
+
+    @property
+    def steps(self) -> Mapping[str, Callable[[StepCall], Awaitable[Evidence]]]:
+        """The steps that only this system has, by name. Each returns when it has observed its effect.
+
+        It raises StepFailedError if it is refused or fails, and is cancelled at its timeout.
+        """
+        ...
 
     async def wait_ready(self, host: Host, *, timeout_s: float, on_wait: Callable[[str], None] = ...) -> None:
         """Wait until all nodes that are on serve. See `poll_ready`."""
@@ -89,6 +97,26 @@ class EventLog(NamedTuple):
     event: Callable[[Event], None]
     now_s: Callable[[], float]
     events: Sequence[Event] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class StepCall:
+    """One execution of a step."""
+
+    host: Host
+    """The operator's machine, with the credentials of the system. No fault reaches it."""
+    log: EventLog
+    step: Step
+    nodes: Sequence[str]
+    """The nodes of its target, sorted. Empty only if the step has no target."""
+    waiting: Callable[[str], None] = lambda _missing: None
+    """Takes what the step is waiting for. The latest text explains a timeout."""
+    write: Callable[[bytes], None] = lambda _output: None
+    """Takes the output of a command."""
+
+
+class StepFailedError(Exception):
+    """A step was refused, or did not have its effect. The message contains the reason that the system gave."""
 
 
 class Sighting(NamedTuple):

@@ -54,6 +54,28 @@ class Supervisor:
         self._backoff_s = backoff_s
         self._off = set(nodes)
         self._holds = dict.fromkeys(nodes, Holds())
+        self._lost: dict[str, list[HoldKind]] = {}
+
+    @property
+    def lost(self) -> Collection[str]:
+        """The nodes that a permanent fault keeps from running. They count as switched off."""
+        return self._lost.keys()
+
+    def is_on(self, node: str) -> bool:
+        return node in self.nodes and node not in self._off
+
+    def lose(self, node: str, kind: HoldKind) -> None:
+        """Mark a node as lost. The fault has placed a hold of this kind on it, and will not release it."""
+        self._lost.setdefault(node, []).append(kind)
+        self._off.add(node)
+
+    async def bring_back(self, node: str) -> Evidence:
+        """Release the holds of a lost node, so that it runs again with what its disk holds."""
+        evidence: dict[str, object] = {}
+        self._off.discard(node)
+        for kind in self._lost.pop(node):
+            evidence |= await self.release(kind, node, None)
+        return evidence
 
     def records(self) -> list[NodeRecord]:
         return [node.record() for node in self.nodes.values()]

@@ -1,0 +1,222 @@
+"""The steps of a repair: their fields, and what each one does and needs.
+
+`STEP_KINDS` serves the checks of a file (`ha.spec.step_rules`), the manual and the command line. `ha.chaos.steps` runs
+the steps.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal, NamedTuple, TypeAlias
+
+import msgspec
+from msgspec import Meta, field
+
+from ha.spec.schedule import Target
+from ha.spec.vocabulary import Name, Period, Seconds, StepName
+
+LOST, SURVIVORS, NEW, LEARNER = "lost", "survivors", "new", "learner"
+"""Targets that depend on earlier faults and steps."""
+
+
+class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """One action of an operator. Steps run in order. Each begins when the one before it has ended, and when the faults
+    that are due have taken effect. What each step does and which fields it takes: [steps](steps.md).
+    """
+
+    step: Annotated[StepName, Meta(description="What to do. It can be left out if `run` is set.")] = "run"
+    run: Annotated[
+        str | None, Meta(description="run: a command for `sh -e`, or several lines.", extra={"format": "text"})
+    ] = None
+    name: Annotated[
+        Name | None, Meta(description="A name for reports and for `after_step`. save-snapshot: also of the snapshot.")
+    ] = None
+    target: Annotated[Target | None, Meta(description="The nodes or processes on which the step acts.")] = None
+    at_s: Annotated[Seconds, Meta(description="Begin no earlier than this time of the load.")] = field(
+        name="at", default=0.0
+    )
+    after_s: Annotated[Seconds, Meta(description="A pause after the previous step.")] = field(name="after", default=0.0)
+    timeout_s: Annotated[
+        Period | None,
+        Meta(description="The run fails if the step takes longer. Default: the time that a cluster gets to recover."),
+    ] = field(name="timeout", default=None)
+    refused: Annotated[
+        Annotated[str, Meta(min_length=1)] | None,
+        Meta(description="The step must fail, with this text in its error or its output. The run then continues."),
+    ] = None
+    joins_as: Annotated[
+        Literal["voter", "learner"] | None, Meta(description="add-member: how the member joins. Default: voter.")
+    ] = field(name="as", default=None)
+    snapshot: Annotated[
+        Name | None, Meta(description="restore-snapshot: the name of a save-snapshot step. Default: the latest one.")
+    ] = None
+    bump_revision: Annotated[
+        Annotated[int, Meta(ge=1, le=2**53)] | None,
+        Meta(description="restore-snapshot: add this to the revision, and mark all older revisions as compacted."),
+    ] = None
+    binary: Annotated[
+        Annotated[str, Meta(min_length=1)] | None, Meta(description="change-binary: the executable of etcd.")
+    ] = None
+    restores: Annotated[
+        Annotated[str, Meta(min_length=1)] | None,
+        Meta(
+            description="run: the snapshot file that the command puts back, relative to $SHARED. The writes after "
+            "that snapshot then count as the loss of the repair, not as violations."
+        ),
+    ] = None
+    here: Annotated[str, Meta(extra={"derived": True})] = ""
+    """run: the directory of the file that contains the step."""
+
+    @property
+    def title(self) -> str:
+        """The step for a message: its name, or else its kind."""
+        return self.name or self.step
+
+
+Steps: TypeAlias = Annotated[list[Step], Meta(description="What an operator does, in order.")]
+
+
+class StepKind(NamedTuple):
+    """The properties of a step. `required` and `optional` are its fields besides `COMMON_FIELDS`."""
+
+    summary: str
+    """What it does, in one line."""
+    evidence: str
+    """What shows that it took effect, in one line."""
+    required: tuple[str, ...] = ()
+    optional: tuple[str, ...] = ()
+    default_target: str | None = None
+    """The target if the step has none. None: it then gets no nodes."""
+    needs: Literal["nothing", "store", "control-plane"] = "store"
+    """nothing: it also works on a System."""
+    on: Literal["nodes", "members", "control-planes"] = "members"
+    """What the target must select."""
+    component: bool = False
+    """Whether it can act on a single process of a node."""
+    single: bool = False
+    """Whether the target must be one node."""
+    adds: bool = False
+    """Whether the target may be a machine that is not in the topology."""
+    real_only: str = ""
+    """Why a simulation cannot do it. Empty: it can."""
+    stock: bool = False
+    """Whether it works with the engine pysyncobj-stock."""
+
+
+COMMON_FIELDS = ("name", "at", "after", "timeout", "refused")
+_TARGET = ("target",)
+_PROCESS = StepKind("", "", required=_TARGET, needs="nothing", on="nodes", component=True, stock=True)
+
+STEP_KINDS: dict[StepName, StepKind] = {
+    "run": StepKind(
+        "runs a shell command on each node of the target, one after the other. Without a target, on the first node "
+        "that is on",
+        "its exit status and its output",
+        required=("run",),
+        optional=("target", "restores"),
+        needs="nothing",
+        on="nodes",
+        real_only="it runs real programs",
+        stock=True,
+    ),
+    "wait": StepKind(
+        "waits until the cluster is ready, without the nodes that are off",
+        "the checks with which a run begins",
+        needs="nothing",
+        stock=True,
+    ),
+    "stop": _PROCESS._replace(
+        summary="stops nodes, or one process of each. They stay down until a step starts them", evidence="the exits"
+    ),
+    "start": _PROCESS._replace(
+        summary="starts what a step has stopped, or a node that is lost", evidence="the new processes"
+    ),
+    "restart": _PROCESS._replace(
+        summary="stops nodes, or one process of each, and starts them again", evidence="the exits and the new processes"
+    ),
+    "add-member": StepKind(
+        "`etcdctl member add`, and then starts the member with an empty disk",
+        "the list of members, and the status of the new one",
+        optional=("target", "as"),
+        default_target=NEW,
+        adds=True,
+    ),
+    "promote-member": StepKind(
+        "`etcdctl member promote`, as soon as the learner has caught up",
+        "the list of members",
+        optional=_TARGET,
+        default_target=LEARNER,
+    ),
+    "remove-member": StepKind("`etcdctl member remove`", "the list of members", required=_TARGET),
+    "move-leader": StepKind(
+        "`etcdctl move-leader`: makes the target the leader", "the new leader", required=_TARGET, single=True
+    ),
+    "force-new-cluster": StepKind(
+        "restarts one member with `--force-new-cluster`, so that it is the only one",
+        "the list of members, and the revision",
+        required=_TARGET,
+        single=True,
+    ),
+    "use-members": StepKind(
+        "points the API servers at the members of the target",
+        "the restarted API servers",
+        required=_TARGET,
+        needs="control-plane",
+    ),
+    "add-control-plane": StepKind(
+        "joins a control-plane node, like `kubeadm join --control-plane`",
+        "its API server is ready",
+        optional=_TARGET,
+        default_target=NEW,
+        needs="control-plane",
+        on="control-planes",
+        adds=True,
+    ),
+    "remove-control-plane": StepKind(
+        "removes a control-plane node with its member, like `kubeadm reset`",
+        "the list of members, and the exits",
+        required=_TARGET,
+        needs="control-plane",
+        on="control-planes",
+    ),
+    "change-binary": StepKind(
+        "restarts members with another executable of etcd",
+        "the version that each member reports",
+        required=("target", "binary"),
+        real_only="it runs real programs",
+    ),
+    "save-snapshot": StepKind(
+        "`etcdctl snapshot save`",
+        "the revision and the size of the snapshot",
+        optional=_TARGET,
+        default_target="etcd-leader",
+        single=True,
+    ),
+    "restore-snapshot": StepKind(
+        "stops the members, replaces their data as `etcdctl snapshot restore` does, and starts them",
+        "the revision of the new cluster",
+        optional=("target", "snapshot", "bump_revision"),
+        default_target="etcd",
+    ),
+    "compact": StepKind("`etcdctl compact` at the current revision", "the revision", optional=_TARGET, stock=True),
+    "defragment": StepKind(
+        "`etcdctl defrag`, on one member after the other",
+        "the size before and after",
+        optional=_TARGET,
+        default_target="etcd",
+    ),
+    "disarm-alarm": StepKind("`etcdctl alarm disarm`", "the alarms before and after", optional=_TARGET),
+    "renew-certificates": StepKind(
+        "issues new certificates, like `kubeadm certs renew all`",
+        "when the new certificates expire",
+        optional=_TARGET,
+        default_target="all",
+        on="nodes",
+        stock=True,
+    ),
+}
+
+
+def target_of(step: Step) -> Target | None:
+    """Return the target of a step, or the default one of its kind."""
+    default = STEP_KINDS[step.step].default_target
+    return step.target or (None if default is None else Target(select=default))
