@@ -27,7 +27,12 @@ from ha.spec.load import load_benchmark
 
 
 def bench(arguments: argparse.Namespace) -> int:
-    spec = with_programs(load_benchmark(arguments.file, **topology_options(arguments)))
+    spec = load_benchmark(arguments.file, **topology_options(arguments))
+    if not arguments.cluster:
+        spec = with_programs(spec)
+    elif not isinstance(spec, Comparison):
+        message = f"--cluster needs a benchmark with `measure: comparison`, and {arguments.file} has {spec.measure!r}"
+        raise CommandError(message, errors.BAD_INPUT)
     directory = create_run_directory(arguments.out, spec.name)
     file = resolve(arguments.file)
     references = {**spec.references(), **spec.experiment_references()}

@@ -36,7 +36,9 @@ _REAL_ROUNDS = 3
 
 
 def compare(arguments: argparse.Namespace) -> int:
-    spec = with_programs(_with_options(arguments))
+    spec = _with_options(arguments)
+    if not arguments.cluster:  # workers find their own programs
+        spec = with_programs(spec)
     target = create_run_directory(arguments.out, f"compare-{'-'.join(shape.name for shape in spec.shapes)}"[:63])
     copy_inputs(target, [resolve(name) for name in (*([] if spec.of_systems else [_BENCHMARK]), *arguments.topologies)])
     return run_comparison(spec, arguments, target, command(["compare", *_repeating_arguments(arguments)]))
@@ -74,6 +76,8 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
     """Run a comparison, write its files into `target`, and print its tables. Returns the exit code."""
     # These take a third of a second to import, so bad input is reported first.
     from ha.bench.comparison import compare as measure  # noqa: PLC0415
+    from ha.bench.remote import NoWorkersError  # noqa: PLC0415
+    from ha.fuzz.dask import ClusterError  # noqa: PLC0415
     from ha.report import comparison_page, directory  # noqa: PLC0415
 
     if spec.of_systems:
@@ -86,7 +90,12 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
             directory=target,
             repeat=repeat,
             keep=directory.write,
+            cluster=arguments.cluster or "",
         )
+    except ClusterError as error:
+        raise CommandError(str(error), errors.BAD_INPUT) from error
+    except NoWorkersError as error:
+        raise CommandError(f"{error}; repeat the command to continue from here", errors.INCONCLUSIVE) from error
     except (CannotMeasureError, StartFailedError) as error:
         code = errors.BAD_INPUT if isinstance(error, StartFailedError) else errors.INCONCLUSIVE
         raise CommandError(f"{error}\n    logs: {target}", code) from error

@@ -18,7 +18,7 @@ from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.notes import digest_note, rate_note, scaling_note
 from ha.cli.topology_options import topology_options
-from ha.history.result import Verdict
+from ha.history.result import Run, Verdict
 from ha.report.finding import finding
 from ha.report.terminal import mark, plain_table
 from ha.report.text import VERDICTS
@@ -35,7 +35,7 @@ def run(arguments: argparse.Namespace) -> int:
     for line in [*scaling_note(spec, loaded), *rate_note(spec, loaded), *advice(spec)]:
         print(f"ha: note: {line}", file=sys.stderr)
     first_seed = spec.seed if spec.seed is not None else randbelow(2**31)
-    if arguments.repeat > 1:
+    if arguments.repeat > 1 or arguments.cluster:
         return _run_repeatedly(spec, loaded.files, range(first_seed, first_seed + arguments.repeat), arguments)
     from ha.cli.run_once import run_once  # noqa: PLC0415  (slow to import; bad input is reported first)
 
@@ -57,35 +57,36 @@ def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scen
     check_overridden(spec, loaded)
     if arguments.check_determinism and spec.world != "sim":
         raise CommandError("--check-determinism needs --world sim", errors.BAD_INPUT)
-    if arguments.watch and (spec.world == "sim" or arguments.repeat > 1):
-        raise CommandError("--watch needs --world real, and a single run", errors.BAD_INPUT)
-    if spec.world == "sim":
+    if arguments.watch and (spec.world == "sim" or arguments.repeat > 1 or arguments.cluster):
+        raise CommandError("--watch needs --world real, and a single run on this machine", errors.BAD_INPUT)
+    if spec.world == "sim" or arguments.cluster:  # workers find their own programs
         return spec
     return msgspec.structs.replace(spec, topology=require_runnable(spec.topology, arguments.file))
 
 
 def _run_repeatedly(spec: Scenario, files: Sequence[Path], seeds: range, arguments: argparse.Namespace) -> int:
     """Run a scenario once per seed. Print a line for each, and the number of each verdict."""
-    from ha.cli.run_once import run_once  # noqa: PLC0415  (slow to import; bad input is reported first)
+    from ha.cli.run_once import run_each  # noqa: PLC0415  (slow to import; bad input is reported first)
 
-    verdicts: Counter[Verdict] = Counter()
-    table = plain_table("", "seed", "finding")
-    for number, seed in enumerate(seeds, start=1):
-        print(f"ha: run {number} of {len(seeds)}, seed {seed}", file=sys.stderr)
-        try:
-            done = run_once(spec, files, seed, arguments, arguments.out / str(seed) if arguments.out else None)
-        except CommandError as error:
-            if error.code != errors.INCONCLUSIVE:
-                raise
-            verdicts["inconclusive"] += 1
-            table.add_row(mark("?"), str(seed), Text(str(error)))
-            continue
-        verdicts[done.result.verdict] += 1
-        table.add_row(mark(VERDICTS[done.result.verdict][0]), str(seed), Text(finding(done)))
+    rows: dict[int, tuple[Verdict, str]] = {}
+
+    def finish(seed: int, done: Run | CommandError) -> None:
+        if isinstance(done, CommandError):
+            if done.code != errors.INCONCLUSIVE:
+                raise done
+            rows[seed] = "inconclusive", str(done)
+            return
+        rows[seed] = done.result.verdict, finding(done)
         if arguments.json:
             show_json(done.result)
         elif arguments.verbose:
             show_summary(done, verbose=True)
+
+    run_each(spec, files, seeds, arguments, finish)
+    verdicts = Counter(verdict for verdict, _ in rows.values())
+    table = plain_table("", "seed", "finding")
+    for seed, (verdict, words) in sorted(rows.items()):
+        table.add_row(mark(VERDICTS[verdict][0]), str(seed), Text(words))
     if not arguments.json:
         show(table)
         print("\n" + ", ".join(f"{n} {VERDICTS[verdict][1].lower()}" for verdict, n in verdicts.most_common()))

@@ -18,10 +18,14 @@ _BLOCK_BYTES = 512
 """The unit of ``st_blocks``."""
 
 
+def run_directory(out: Path | None, name: str) -> Path:
+    """Return `out`, or the path of a new directory in ``runs/``."""
+    return (out or RUNS / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{name}").absolute()
+
+
 def create_run_directory(out: Path | None, name: str) -> Path:
     """Create `out`, or a new directory in ``runs/``. Raises CommandError if it is not empty or not writable."""
-    stamp = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")
-    directory = (out or RUNS / f"{stamp}-{name}").absolute()
+    directory = run_directory(out, name)
     try:
         directory.mkdir(parents=True, exist_ok=True)
         in_use = any(directory.iterdir())

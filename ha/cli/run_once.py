@@ -1,4 +1,4 @@
-"""One run of ``ha run``: simulate it or run it in processes, and write its run directory.
+"""The runs of ``ha run``: simulate each one or run it in processes, and write its run directory.
 
 Importing this module takes a third of a second, because it imports every component of a cluster.
 """
@@ -7,8 +7,11 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
+
+import msgspec
 
 from ha.cli import errors
 from ha.cli.console import progress_console
@@ -16,7 +19,7 @@ from ha.cli.determinism import check_determinism
 from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, is_interrupt, run_interruptible
 from ha.cli.repeat import command
-from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
+from ha.cli.run_directory import copy_inputs, create_run_directory, run_directory, warn_if_large
 from ha.cli.topology_options import topology_words
 from ha.concurrency import background
 from ha.experiment import processes
@@ -29,7 +32,7 @@ from ha.report.directory import write
 from ha.report.progress import Progress, SimulationProgress
 from ha.spec import Scenario
 from ha.system import NotReadyError, StartFailedError
-from ha.systems import system_of
+from ha.systems import require_runnable, system_of
 from ha.workload import NotSetUpError
 from ha.world.real.zygote.client import WorldLostError
 from ha.world.real.zygote.process import LeftoverError
@@ -41,16 +44,103 @@ def run_once(spec: Scenario, files: Sequence[Path], seed: int, arguments: argpar
     directory = create_run_directory(out, f"{spec.name}-{seed}")
     copy_inputs(directory, files)
     words = _repeating_arguments(arguments, seed, is_absolute=spec.topology.system is not None)
-    repeat = command(["run", *words])
+    done = _run(spec, seed, directory, command(["run", *words]), is_watched=arguments.watch)
+    _finish(done, directory, words, arguments)
+    return done
+
+
+def run_each(
+    spec: Scenario,
+    files: Sequence[Path],
+    seeds: range,
+    arguments: argparse.Namespace,
+    finished: Callable[[int, Run | CommandError], None],
+) -> None:
+    """Run a scenario once per seed, here or on a Dask cluster. `finished` gets each run, or why there is none."""
+    outs = [arguments.out / str(seed) if arguments.out else None for seed in seeds]
+
+    def start(i: int) -> None:
+        print(f"ha: run {i + 1} of {len(seeds)}, seed {seeds[i]}", file=sys.stderr)
+
+    if arguments.cluster:
+        _distribute(spec, files, dict(zip(seeds, outs, strict=True)), arguments, start, finished)
+        return
+    for i, seed in enumerate(seeds):
+        start(i)
+        done: Run | CommandError
+        try:
+            done = run_once(spec, files, seed, arguments, outs[i])
+        except CommandError as error:
+            done = error
+        finished(seed, done)
+
+
+def _distribute(
+    spec: Scenario,
+    files: Sequence[Path],
+    outs: Mapping[int, Path | None],
+    arguments: argparse.Namespace,
+    start: Callable[[int], None],
+    finished: Callable[[int, Run | CommandError], None],
+) -> None:
+    from ha.bench import remote  # noqa: PLC0415  (a single run does not need it)
+    from ha.fuzz.dask import ClusterError  # noqa: PLC0415
+    from ha.fuzz.workers import WorkerLostError  # noqa: PLC0415
+
+    seeds, is_system, is_real = list(outs), spec.topology.system is not None, spec.world == "real"
+    words = [_repeating_arguments(arguments, seed, is_absolute=is_system) for seed in seeds]
+    directories = [run_directory(out, f"{spec.name}-{seed}") for seed, out in outs.items()]
+    jobs = [
+        remote.Job(f"seed {seed}", _run_on_worker, (spec, seed, command(["run", *own]), directory), directory, is_real)
+        for seed, own, directory in zip(seeds, words, directories, strict=True)
+    ]
+
+    def prepare(i: int) -> None:
+        start(i)
+        copy_inputs(create_run_directory(directories[i], spec.name), files)
+
+    def finish(i: int, done: Run | CommandError | WorkerLostError) -> None:
+        if isinstance(done, WorkerLostError):
+            done = CommandError(str(done), errors.INCONCLUSIVE)
+        elif isinstance(done, Run):
+            done = remote.relocated(done, directories[i])
+            try:
+                _finish(done, directories[i], words[i], arguments)
+            except CommandError as error:
+                done = error
+        finished(seeds[i], done)
+
+    try:
+        run_interruptible(partial(remote.distribute, arguments.cluster, jobs, prepare, finish))
+    except ClusterError as error:
+        raise CommandError(str(error), errors.BAD_INPUT) from error
+    except remote.NoWorkersError as error:
+        raise CommandError(str(error), errors.INCONCLUSIVE) from error
+    except InterruptedByUserError as error:
+        raise CommandError("interrupted; each worker finishes its current run", errors.INTERRUPTED) from error
+
+
+def _run_on_worker(spec: Scenario, seed: int, repeat: str, destination: Path, directory: Path) -> Run | CommandError:
+    """`destination`: where the caller will have the files of `directory`."""
+    if spec.world == "real":
+        spec = msgspec.structs.replace(spec, topology=require_runnable(spec.topology, spec.topology.name))
+    try:
+        return _run(spec, seed, directory, repeat)
+    except CommandError as error:
+        return CommandError(str(error).replace(str(directory), str(destination)), error.code)
+
+
+def _run(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_watched: bool = False) -> Run:
     if spec.world == "sim":
-        done = _run_simulated(spec, seed, directory, repeat)
-    else:
-        done = _run_real(spec, seed, directory, repeat, is_watched=arguments.watch)
+        return _run_simulated(spec, seed, directory, repeat)
+    return _run_real(spec, seed, directory, repeat, is_watched=is_watched)
+
+
+def _finish(done: Run, directory: Path, words: Sequence[str], arguments: argparse.Namespace) -> None:
     write(done, directory, replay=replay.render(done))
     if arguments.check_determinism:
         check_determinism(words, directory)
     warn_if_large(directory)
-    return done
 
 
 def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_watched: bool) -> Run:

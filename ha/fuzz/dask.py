@@ -1,4 +1,4 @@
-"""Runs the tasks of a search on a Dask cluster.
+"""Runs calls on a Dask cluster: the tasks of a search, and the jobs of `ha.bench.remote`.
 
 Dask's workers need the same version of this package. A simulation patches its whole process and forks it, which is
 unsafe with other threads. So each thread of a Dask worker passes its calls to a child process.
@@ -8,22 +8,26 @@ from __future__ import annotations
 
 import sys
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, nullcontext, suppress
 from multiprocessing import Pipe, current_process
 from multiprocessing.connection import Connection
 from subprocess import Popen  # noqa: TID251  (multiprocessing starts no child in a daemon process)
-from threading import local  # noqa: TID251  (Dask's workers have threads)
+from threading import Lock, local  # noqa: TID251  (Dask's workers have threads)
 from typing import Any, TypeVar
 
 import trio
 
 import ha
-from ha.fuzz.workers import WorkerLostError, Workers, work
+from ha.fuzz.workers import WorkerLostError, work
 
 T = TypeVar("T")
 
 _CONNECT_S = 10.0
+_WITHOUT_WORKERS_S = 60.0
+"""How long a cluster may have no workers. Dask or a batch system may be replacing them."""
+_POLL_S = 1.0
 _thread = local()
+_exclusive = Lock()
 
 
 class ClusterError(Exception):
@@ -31,12 +35,15 @@ class ClusterError(Exception):
 
 
 @asynccontextmanager
-async def cluster(address: str) -> AsyncIterator[Workers]:
-    """Yield the workers of the scheduler at `address`, such as ``tcp://host:8786``. Raises ClusterError."""
+async def cluster(address: str, *, is_exclusive: bool = False) -> AsyncIterator[Cluster]:
+    """Yield the workers of the scheduler at `address`, such as ``tcp://host:8786``. Raises ClusterError.
+
+    `is_exclusive`: each worker runs one call at a time, not one per thread.
+    """
     client = await trio.to_thread.run_sync(_connect, address)
     try:
-        count = await trio.to_thread.run_sync(_count_workers, client)
-        yield _Cluster(client, count)
+        threads = await trio.to_thread.run_sync(_count_threads, client)
+        yield Cluster(client, len(threads) if is_exclusive else sum(threads), is_exclusive=is_exclusive)
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(client.close)
@@ -54,9 +61,10 @@ def _connect(address: str) -> Any:  # noqa: ANN401  (a Client of an optional pac
         raise ClusterError(f"no Dask scheduler answers at {address}: {error}") from error
 
 
-def _count_workers(client: Any) -> int:  # noqa: ANN401
-    count: int = sum(client.nthreads().values())
-    if not count:
+def _count_threads(client: Any) -> list[int]:  # noqa: ANN401
+    """Return the number of threads of each worker."""
+    threads = list(client.nthreads().values())
+    if not threads:
         raise ClusterError("the Dask cluster has no workers")
     try:
         versions = set(client.run(_version).values())
@@ -65,17 +73,20 @@ def _count_workers(client: Any) -> int:  # noqa: ANN401
     if versions != {ha.__version__}:
         found = ", ".join(sorted(versions))
         raise ClusterError(f"the workers of the Dask cluster have ha-testbed {found}, not {ha.__version__}")
-    return count
+    return threads
 
 
-class _Cluster:
-    def __init__(self, client: Any, count: int) -> None:  # noqa: ANN401
+class Cluster:
+    """The `Workers` of a scheduler."""
+
+    def __init__(self, client: Any, count: int, *, is_exclusive: bool) -> None:  # noqa: ANN401
         self.count = count
+        self._is_exclusive = is_exclusive
         self._client = client
         self._token = trio.lowlevel.current_trio_token()
 
     async def call(self, function: Callable[..., T], *arguments: object) -> T:
-        future = self._client.submit(_call_child, function, arguments, pure=False)
+        future = self._client.submit(_call_child, function, arguments, is_exclusive=self._is_exclusive, pure=False)
         done = trio.Event()
 
         def finish(_: object) -> None:  # called in a thread of Dask
@@ -92,12 +103,23 @@ class _Cluster:
             future.cancel()
         return answer
 
+    async def wait_without_workers(self) -> None:
+        """Return when the scheduler has had no workers for a minute, or is gone. Calls would wait for ever."""
+        with suppress(OSError), trio.move_on_after(_WITHOUT_WORKERS_S) as scope:
+            while True:
+                if await trio.to_thread.run_sync(self._has_workers, abandon_on_cancel=True):
+                    scope.deadline = trio.current_time() + _WITHOUT_WORKERS_S
+                await trio.sleep(_POLL_S)
+
+    def _has_workers(self) -> bool:
+        return self._client.status == "running" and bool(self._client.nthreads())
+
 
 def _version() -> str:
     return ha.__version__
 
 
-def _call_child(function: Callable[..., T], arguments: tuple[object, ...]) -> T:
+def _call_child(function: Callable[..., T], arguments: tuple[object, ...], *, is_exclusive: bool) -> T:
     """Call a function in the child process of this thread. Raises ChildProcessError."""
     if not hasattr(_thread, "child"):
         _thread.connection, theirs = Pipe()
@@ -105,8 +127,9 @@ def _call_child(function: Callable[..., T], arguments: tuple[object, ...]) -> T:
             command = [sys.executable, "-m", __name__, str(theirs.fileno()), str(current_process().pid)]
             _thread.child = Popen(command, pass_fds=[theirs.fileno()])  # noqa: S603  (this module)
     try:
-        _thread.connection.send((function, arguments))
-        answer: T = _thread.connection.recv()
+        with _exclusive if is_exclusive else nullcontext():
+            _thread.connection.send((function, arguments))
+            answer: T = _thread.connection.recv()
     except (EOFError, OSError) as error:
         raise ChildProcessError(f"its child exited with code {vars(_thread).pop('child').wait()}") from error
     return answer

@@ -63,6 +63,10 @@ def add_real_options(parser: argparse.ArgumentParser) -> None:
     )
 
 
+def add_dask(parser: argparse.ArgumentParser, what: str) -> None:
+    parser.add_argument("--cluster", metavar="ADDRESS", help=f"distribute {what} with this Dask scheduler")
+
+
 def add_insecure(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--insecure", action="store_true", help="no TLS, and clients need no credentials")
 

@@ -8,6 +8,7 @@ from typing import get_args
 from ha.cli.parser.options import (
     Commands,
     add_cluster_options,
+    add_dask,
     add_insecure,
     add_json,
     add_real_options,
@@ -47,6 +48,7 @@ def add_run(commands: Commands) -> None:
     )
     parser.add_argument("--seed", type=seed, help="the source of every random choice (default: a new one)")
     parser.add_argument("--repeat", type=positive, default=1, metavar="N", help="run N times with successive seeds")
+    add_dask(parser, "the runs of --repeat")
     parser.add_argument(
         "--max-rate",
         type=positive,
@@ -88,6 +90,7 @@ def add_compare(commands: Commands) -> None:
     add_cluster_options(parser)
     add_real_options(parser)
     parser.add_argument("--jobs", type=positive, metavar="N", help="processes for simulations (default: one per core)")
+    add_dask(parser, "the rounds")
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     add_json(parser)
 
@@ -162,6 +165,7 @@ def add_bench(commands: Commands) -> None:
     add_cluster_options(parser)
     add_real_options(parser)
     parser.add_argument("--jobs", type=positive, metavar="N", help="processes, where a measure uses several")
+    add_dask(parser, "the rounds of a comparison")
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     add_json(parser)
 
