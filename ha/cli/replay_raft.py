@@ -11,6 +11,7 @@ from itertools import groupby
 from rich.console import Group, RenderableType
 from rich.text import Text
 
+from ha.etcd.data_directory import JOURNAL_DIRECTORY
 from ha.raft import JournalCorruptError
 from ha.raft.records import Kind, read_batches, read_records
 from ha.report.terminal import plain_table
@@ -31,7 +32,8 @@ def raft_logs(world: SimWorld, topology: Topology) -> RenderableType:
     logs: dict[str, _Log] = {}
     notes = []
     for node in topology.names(topology.etcd_role):
-        file = world.device(node, "etcd").files.get("raft/journal") if "etcd" in world.started(node) else None
+        files = world.device(node, "etcd").files if "etcd" in world.started(node) else {}
+        file = files.get(f"{JOURNAL_DIRECTORY}/journal")
         try:
             logs[node] = read(bytes(file.current)) if file else {}
         except JournalCorruptError as error:

@@ -5,6 +5,7 @@ Read it in this order:
     api, errors     requests, results and errors, as data
     mvcc            keys and their history
     txn             validation and execution of transactions
+    quota           the size of the database, and its limit
     commands        what the log holds
     machine         the replicated state machine: all of the above behind `ha.raft.StateMachine`
     watch           the watch hub: which watcher receives which change
@@ -14,6 +15,8 @@ Read it in this order:
     wire, gateway   the JSON gateway: its format, and its HTTP routes
     messages, rpc   the gRPC API: its protobuf messages, and its methods
     backup, bolt    snapshots in the file format of the real etcd
+    maintenance     the routes of alarms, defragmentation and snapshots
+    data_directory  the files of a member, and its start from a restored snapshot
     member          the process
 
 The client is `client` (failover), `endpoints` (which member to try first), `client_watch` and `responses` (decodes

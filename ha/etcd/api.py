@@ -22,6 +22,7 @@ SortTarget: TypeAlias = Literal["KEY", "VERSION", "CREATE", "MOD", "VALUE"]
 Filter: TypeAlias = Literal["NOPUT", "NODELETE"]
 EventType: TypeAlias = Literal["PUT", "DELETE"]
 AlarmAction: TypeAlias = Literal["GET", "ACTIVATE", "DEACTIVATE"]
+AlarmType: TypeAlias = Literal["NONE", "NOSPACE", "CORRUPT"]
 
 
 class KeyValue(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -140,8 +141,19 @@ class HashRequest(msgspec.Struct, frozen=True):
     revision: int = 0
 
 
-class AlarmRequest(msgspec.Struct, frozen=True):
+class Alarm(msgspec.Struct, frozen=True, order=True, rename={"member_id": "memberID"}):
+    """An alarm and the member that raised it. It applies to all members."""
+
+    member_id: int = 0
+    alarm: AlarmType = "NONE"
+
+
+class AlarmRequest(msgspec.Struct, frozen=True, rename={"member_id": "memberID"}):
+    """GET returns the alarms of all members, and with NONE those of all types."""
+
     action: AlarmAction = "GET"
+    member_id: int = 0
+    alarm: AlarmType = "NONE"
 
 
 class EmptyRequest(msgspec.Struct, frozen=True):
@@ -197,6 +209,13 @@ class LeaseGrantResult(msgspec.Struct, frozen=True):
     ttl: int
 
 
+class AlarmResult(msgspec.Struct, frozen=True):
+    """The alarms that were listed, raised or disarmed."""
+
+    revision: int
+    alarms: list[Alarm]
+
+
 class GrpcStatus(msgspec.Struct, frozen=True):
     """An error as the state machine returns it: a gRPC code and etcd's message."""
 
@@ -205,7 +224,7 @@ class GrpcStatus(msgspec.Struct, frozen=True):
 
 
 OpResult: TypeAlias = RangeResult | PutResult | DeleteResult | TxnResult
-CommandResult: TypeAlias = OpResult | Done | LeaseGrantResult | GrpcStatus
+CommandResult: TypeAlias = OpResult | Done | LeaseGrantResult | AlarmResult | GrpcStatus
 
 
 class WatchCreateRequest(msgspec.Struct, frozen=True, omit_defaults=True):

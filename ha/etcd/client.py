@@ -37,6 +37,8 @@ import msgspec
 import trio
 
 from ha.etcd.api import (
+    Alarm,
+    AlarmRequest,
     CompactionRequest,
     Compare,
     DeleteRangeRequest,
@@ -72,6 +74,7 @@ from ha.etcd.errors import (
     make_error,
 )
 from ha.etcd.responses import (
+    AlarmResponse,
     DeleteResponse,
     HashResponse,
     HeaderResponse,
@@ -82,6 +85,7 @@ from ha.etcd.responses import (
     MembersResponse,
     PutResponse,
     RangeResponse,
+    SnapshotLine,
     StatusResponse,
     TxnResponse,
     decode_error,
@@ -159,9 +163,12 @@ class EtcdClient:
         response = await self._call(TxnResponse, "/v3/kv/txn", request, idempotent=idempotent)
         return response.result()
 
-    async def compact(self, revision: int) -> None:
-        """Discard the history before a revision. Raises CompactedError if it is compacted already."""
-        await self._call(HeaderResponse, "/v3/kv/compaction", CompactionRequest(revision))
+    async def compact(self, revision: int, *, physical: bool = False) -> None:
+        """Discard the history before a revision. Raises CompactedError if it is compacted already.
+
+        `physical`: wait until the member has freed the pages. The real etcd does that in the background.
+        """
+        await self._call(HeaderResponse, "/v3/kv/compaction", CompactionRequest(revision, physical))
 
     # Leases
 
@@ -230,6 +237,29 @@ class EtcdClient:
         """Pass the leadership to a voter. `leader` is the leader's endpoint, and must be an address of this client."""
         path = "/v3/maintenance/transfer-leadership"
         await self._request_one(leader, HeaderResponse, path, MoveLeaderRequest(member_id))
+
+    # Maintenance
+
+    async def snapshot(self, endpoint: Address) -> bytes:
+        """Return what ``etcdctl snapshot save`` writes for one member. `ha.etcd.backup` reads and verifies it."""
+        response = await self._post_one(endpoint, "/v3/maintenance/snapshot", {})
+        if response.status != 200:
+            raise decode_error(response.status, response.body)
+        lines = [decode_response(SnapshotLine, line) for line in response.body.splitlines()]
+        if lines and lines[-1].error is not None:
+            raise lines[-1].error.exception()
+        return b"".join(line.result.blob for line in lines)
+
+    async def defragment(self, endpoint: Address) -> None:
+        """Return the free pages of one member's database to its disk."""
+        await self._request_one(endpoint, HeaderResponse, "/v3/maintenance/defragment", {})
+
+    async def alarms(self) -> list[Alarm]:
+        return (await self._call(AlarmResponse, "/v3/maintenance/alarm", AlarmRequest(), idempotent=True)).alarms
+
+    async def disarm(self, alarm: Alarm) -> None:
+        request = AlarmRequest("DEACTIVATE", alarm.member_id, alarm.alarm)
+        await self._call(AlarmResponse, "/v3/maintenance/alarm", request, idempotent=True)
 
     # Watches
 
@@ -326,12 +356,14 @@ class EtcdClient:
 
     async def _request_one(self, address: Address, kind: type[T], path: str, request: object) -> T:
         """Send a request to one member, without retries."""
+        return decode_http(kind, await self._post_one(address, path, request))
+
+    async def _post_one(self, address: Address, path: str, request: object) -> Response:
         http = self._endpoints.find(address).http
         try:
-            response = await http.request("POST", path, body=_encode(request), timeout_s=self._timeout_s)
+            return await http.request("POST", path, body=_encode(request), timeout_s=self._timeout_s)
         except HttpError as error:
             raise EtcdUnavailableError(UNAVAILABLE, f"{address}: {error}", definite=error.definite) from error
-        return decode_http(kind, response)
 
 
 def decode_http(kind: type[T], response: Response) -> T:

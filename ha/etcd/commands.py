@@ -17,6 +17,7 @@ from typing import TypeAlias
 import msgspec
 
 from ha.etcd.api import (
+    AlarmRequest,
     CompactionRequest,
     DeleteRangeRequest,
     LeaseGrantRequest,
@@ -52,6 +53,7 @@ class Command(msgspec.Struct, frozen=True, omit_defaults=True):
     lease_revoke: LeaseRevokeRequest | None = None
     lease_expire: LeaseExpire | None = None
     lessor_promote: LessorPromote | None = None
+    alarm: AlarmRequest | None = None
 
 
 Request: TypeAlias = (
@@ -63,6 +65,7 @@ Request: TypeAlias = (
     | LeaseRevokeRequest
     | LeaseExpire
     | LessorPromote
+    | AlarmRequest
 )
 
 _FIELDS: dict[type[Request], str] = {
@@ -74,6 +77,7 @@ _FIELDS: dict[type[Request], str] = {
     LeaseRevokeRequest: "lease_revoke",
     LeaseExpire: "lease_expire",
     LessorPromote: "lessor_promote",
+    AlarmRequest: "alarm",
 }
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(Command)

@@ -37,6 +37,8 @@ from ha.etcd.api import (
 from ha.etcd.errors import INVALID_ARGUMENT, NO_LEADER, TIMEOUT, EtcdError
 from ha.etcd.health import health_routes
 from ha.etcd.machine import EtcdMachine
+from ha.etcd.maintenance import Maintenance
+from ha.etcd.quota import used_bytes
 from ha.etcd.service import EtcdService
 from ha.etcd.watch import WatchHub
 from ha.etcd.watch_stream import WatchStream
@@ -99,6 +101,7 @@ class Gateway:
             "/v3/watch": self._watch,
             "/v3/lease/keepalive": self._lease_keep_alive,
             "/v3/maintenance/status": self._maintenance_status,
+            **Maintenance(host.disk, service, encoder).routes,
             "/v3/maintenance/hash": self._maintenance_hash,
             "/v3/cluster/member/list": self._member_list,
         }
@@ -231,12 +234,14 @@ class Gateway:
 
     async def _maintenance_status(self, request: Request) -> Response:
         decode(EmptyRequest, request.body)
-        status, store = self._service.status, self._service.machine.store
-        fields: dict[str, object] = {"version": ETCD_VERSION, "dbSize": str(store.size_bytes)}
+        status, machine, store = self._service.status, self._service.machine, self._service.machine.store
+        fields: dict[str, object] = {"version": ETCD_VERSION, "dbSize": str(machine.space.size_bytes)}
         if status.leader is not None:
             fields["leader"] = str(self._members[status.leader].id)
         fields |= {"raftIndex": str(status.commit_index), "raftTerm": str(status.term)}
-        fields |= {"raftAppliedIndex": str(status.applied_index), "dbSizeInUse": str(store.size_bytes)}
+        fields |= {"raftAppliedIndex": str(status.applied_index), "dbSizeInUse": str(used_bytes(store))}
+        if machine.alarms:
+            fields["errors"] = [f"memberID:{one.member_id} alarm:{one.alarm} " for one in machine.alarms]
         if status.is_learner:
             fields["isLearner"] = True
         return Response(200, self.encoder.other(store.revision, status.term, fields))
@@ -299,8 +304,9 @@ def _add_server_metrics(metrics: Metrics, service: EtcdService) -> None:
 
 def _add_store_metrics(metrics: Metrics, machine: EtcdMachine, *, watchers: int) -> None:
     store = machine.store
-    metrics.gauge("etcd_mvcc_db_total_size_in_bytes", store.size_bytes)
-    metrics.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", store.size_bytes)
+    metrics.gauge("etcd_mvcc_db_total_size_in_bytes", machine.space.size_bytes)
+    metrics.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", used_bytes(store))
+    metrics.gauge("etcd_server_quota_backend_bytes", machine.space.quota_bytes)
     metrics.gauge("etcd_debugging_mvcc_keys_total", store.keys_total)
     metrics.gauge("etcd_debugging_mvcc_current_revision", store.revision)
     metrics.gauge("etcd_debugging_mvcc_compact_revision", store.compact_revision)

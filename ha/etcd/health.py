@@ -1,7 +1,7 @@
 """The health endpoints of a member, as in ``etcdhttp/health.go`` of etcd 3.5.11 and later.
 
 ``/livez`` and ``/health?serializable=true`` succeed while the process responds. ``/readyz`` and ``/health`` need a
-quorum. Our store raises no alarms, so the checks of alarms always pass.
+quorum. An alarm fails ``/health``, unless the query excludes it, as kubeadm's probes do: ``exclude=NOSPACE``.
 """
 
 from __future__ import annotations
@@ -35,7 +35,9 @@ def health_routes(service: EtcdService) -> dict[str, Callable[[Request], Awaitab
 
 async def _health(service: EtcdService, request: Request) -> Response:
     reason = ""
-    if request.query.get("serializable") != "true":
+    if alarms := [one.alarm for one in service.machine.alarms if one.alarm not in _excluded(request)]:
+        reason = f"ALARM {alarms[0]}"
+    elif request.query.get("serializable") != "true":
         if service.status.leader is None:
             reason = "RAFT NO LEADER"
         elif error := await _read_error(service):
@@ -45,7 +47,7 @@ async def _health(service: EtcdService, request: Request) -> Response:
 
 
 async def _run_checks(service: EtcdService, checks: Sequence[str], request: Request) -> Response:
-    excluded = parse_qs(request.target.partition("?")[2]).get("exclude", []) if request.path in _CHECKS else []
+    excluded = _excluded(request) if request.path in _CHECKS else []
     errors = {
         check: await _read_error(service) if check == _LINEARIZABLE_READ else ""
         for check in checks
@@ -55,6 +57,10 @@ async def _run_checks(service: EtcdService, checks: Sequence[str], request: Requ
     if any(errors.values()):
         return Response(503, f"{lines}\n".encode(), _TEXT)
     return Response(200, f"{lines if 'verbose' in request.query else ''}ok\n".encode(), _TEXT)
+
+
+def _excluded(request: Request) -> list[str]:
+    return parse_qs(request.target.partition("?")[2]).get("exclude", [])
 
 
 async def _read_error(service: EtcdService) -> str:

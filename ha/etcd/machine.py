@@ -1,8 +1,10 @@
-"""The replicated state machine of a member: store and leases.
+"""The replicated state machine of a member: store, leases and alarms.
 
 Implements `ha.raft.StateMachine`. The sequence of commands determines everything, so all members reach the same state.
 `apply` uses no clock and no randomness, returns errors as `GrpcStatus` values and never raises. Observers are notified
 of commits (the watch hub) and of leases (the lessor); they must only record them.
+
+The size of the database differs between members. It changes results, but never the state: see `ha.etcd.quota`.
 """
 
 from __future__ import annotations
@@ -13,6 +15,9 @@ from itertools import chain
 import msgspec
 
 from ha.etcd.api import (
+    Alarm,
+    AlarmRequest,
+    AlarmResult,
     CommandResult,
     CompactionRequest,
     DeleteRangeRequest,
@@ -26,8 +31,9 @@ from ha.etcd.api import (
     TxnRequest,
 )
 from ha.etcd.commands import LeaseExpire, LessorPromote, Request, decode
-from ha.etcd.errors import LEASE_EXISTS, LEASE_NOT_FOUND, LEASE_TTL_TOO_LARGE, STALE_LESSOR, UNKNOWN_COMMAND
+from ha.etcd.errors import LEASE_EXISTS, LEASE_NOT_FOUND, LEASE_TTL_TOO_LARGE, NO_SPACE, STALE_LESSOR, UNKNOWN_COMMAND
 from ha.etcd.mvcc import Snapshot, Store
+from ha.etcd.quota import Space, cost_bytes
 from ha.etcd.txn import delete, put, txn
 
 MAX_TTL_S = 9_000_000_000
@@ -53,6 +59,9 @@ class Observer:
 
     def restored(self) -> None:
         """A snapshot replaced the whole state."""
+
+    def quota_exceeded(self, cost: int) -> None:
+        """A command of this cost was applied, although it did not fit into this member's quota."""
 
 
 class Leases:
@@ -111,13 +120,17 @@ class _Head(msgspec.Struct, frozen=True, array_like=True):
     log_total: int
     ttls_s: list[tuple[int, int]]
     lessor_term: int
+    alarms: list[Alarm] = []
+    database_bytes: int = 0
 
 
 _Row = tuple[bytes, bytes, int, int, int, int]
 
 
 class EtcdMachine:
-    def __init__(self) -> None:
+    def __init__(self, space: Space | None = None) -> None:
+        self.space = space or Space()
+        self.alarms: list[Alarm] = []
         self.store = Store()
         self.leases = Leases()
         self.lessor_term = 0
@@ -128,20 +141,35 @@ class EtcdMachine:
     def size_bytes(self) -> int:
         return self.store.size_bytes
 
+    @property
+    def is_full(self) -> bool:
+        """Whether any member has raised NOSPACE."""
+        return any(one.alarm == "NOSPACE" for one in self.alarms)
+
     def apply(self, index: int, command: bytes) -> CommandResult:  # noqa: ARG002  (part of the protocol)
         request = decode(command)
         if request is None:
             return UNKNOWN_COMMAND
+        cost = cost_bytes(request)
+        if cost and self.alarms and self.is_full:
+            return NO_SPACE
+        fits = self.space.fits(cost)
         result = self._execute(request)
         self._commit()
-        return result
+        self.space.update(self.store)
+        if fits or isinstance(result, GrpcStatus):
+            return result
+        for observer in self.observers:
+            observer.quota_exceeded(cost)
+        return NO_SPACE
 
     def snapshot(self) -> Iterator[bytes]:
-        """Return the current state as parts of msgpack. Equal states produce equal bytes."""
+        """Return the current state as parts of msgpack. Equal states and database sizes produce equal bytes."""
         store = self.store.snapshot()
         ttls_s = sorted(self.leases.ttls_s.items())
         sizes = (len(store.base), len(store.log))
-        head = _Head(_SNAPSHOT_VERSION, store.revision, store.compact_revision, *sizes, ttls_s, self.lessor_term)
+        others = (ttls_s, self.lessor_term, self.alarms, self.space.size_bytes)
+        head = _Head(_SNAPSHOT_VERSION, store.revision, store.compact_revision, *sizes, *others)
         return chain([msgspec.msgpack.encode(head)], _encode_rows(chain(store.base, store.log)))
 
     def restore(self, parts: Iterator[bytes]) -> None:
@@ -153,10 +181,17 @@ class EtcdMachine:
         if len(kvs) != head.base_total + head.log_total:
             raise msgspec.ValidationError(f"{len(kvs)} versions in place of {head.base_total} and {head.log_total}")
         base, log = kvs[: head.base_total], kvs[head.base_total :]
-        self.store = Store.restored(Snapshot(head.revision, head.compact_revision, base, log))
-        self.leases = Leases(dict(head.ttls_s))
-        self.leases.attach(self.store.live(b"\0", b"\0"))
         self.lessor_term = head.lessor_term
+        self.space.size_bytes = head.database_bytes  # etcd, too, sends its file with the free pages
+        self.load(Snapshot(head.revision, head.compact_revision, base, log), dict(head.ttls_s), head.alarms)
+
+    def load(self, store: Snapshot, ttls_s: Mapping[int, int], alarms: Iterable[Alarm]) -> None:
+        """Replace keys, leases and alarms."""
+        self.store = Store.restored(store)
+        self.leases = Leases(ttls_s)
+        self.leases.attach(self.store.live(b"\0", b"\0"))
+        self.alarms = sorted(alarms)
+        self.space.update(self.store)
         for observer in self.observers:
             observer.restored()
 
@@ -179,6 +214,19 @@ class EtcdMachine:
             case LessorPromote():
                 self.lessor_term = max(self.lessor_term, request.term)
                 return Done(self.store.revision)
+            case AlarmRequest():
+                return AlarmResult(self.store.revision, self._alarm(request))
+
+    def _alarm(self, request: AlarmRequest) -> list[Alarm]:
+        alarm = Alarm(request.member_id, request.alarm)
+        if request.action == "GET":
+            return [one for one in self.alarms if request.alarm in ("NONE", one.alarm)]
+        if request.action == "ACTIVATE" and alarm.alarm != "NONE":
+            self.alarms = sorted({*self.alarms, alarm})
+            return [alarm]
+        disarmed = [one for one in self.alarms if one == alarm]
+        self.alarms = [one for one in self.alarms if one != alarm]
+        return disarmed
 
     def _grant(self, request: LeaseGrantRequest) -> LeaseGrantResult | GrpcStatus:
         if not request.id:

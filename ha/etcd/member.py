@@ -21,8 +21,10 @@ import trio
 from ha import grpc, http
 from ha.etcd import REFUSED, SERVING
 from ha.etcd.api import Member
+from ha.etcd.data_directory import JOURNAL_DIRECTORY, migrate, read_defragmented
 from ha.etcd.gateway import Gateway, Timing
 from ha.etcd.machine import EtcdMachine
+from ha.etcd.quota import DEFAULT_QUOTA_BYTES, Space
 from ha.etcd.rpc import Rpc
 from ha.etcd.service import EtcdService, Reads
 from ha.etcd.watch import WatchHub
@@ -51,6 +53,7 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     reads: Reads = "engine"
     snapshot_every: int = 10_000
     """Minimum number of log entries between snapshots. A large state is written less often."""
+    quota_bytes: int = DEFAULT_QUOTA_BYTES
     progress_s: float = 1.0
     """Period of progress notifications of a watch without events."""
     request_timeout_s: float | None = None
@@ -67,7 +70,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Run a member until cancelled. Raises OSError, `ha.raft.JournalCorruptError`, ValueError (invalid config)."""
-    machine = EtcdMachine()
+    await migrate(host.disk)
+    machine = EtcdMachine(Space(config.quota_bytes, read_defragmented(host.disk)))
     timing = Timing(
         election_s=config.election_s,
         progress_s=config.progress_s,
@@ -83,6 +87,7 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
         request_timeout_s=timing.request_timeout_s,
         reads=config.reads,
         is_hardened=config.is_hardened,
+        member_id=member_id(url(config.members[config.name], config.tls), config.cluster_token),
     )
     gateway = _gateway(host, config, service, WatchHub(machine), timing)
     async with trio.open_nursery() as nursery:
@@ -114,6 +119,7 @@ def _engine(host: Host, config: Config, machine: EtcdMachine, timing: Timing) ->
         election_s=config.election_s,
         cluster_token=config.cluster_token,
         tls=config.tls,
+        directory=JOURNAL_DIRECTORY,
         peer_port=peers[config.name].port,
         snapshot_every=config.snapshot_every,
         request_timeout_s=timing.request_timeout_s,

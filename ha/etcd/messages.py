@@ -9,8 +9,10 @@ from __future__ import annotations
 from typing import get_args
 
 from ha.etcd.api import (
+    Alarm,
     AlarmAction,
     AlarmRequest,
+    AlarmType,
     CompactionRequest,
     Compare,
     Comparison,
@@ -38,6 +40,7 @@ from ha.etcd.api import (
     WatchRequest,
 )
 from ha.etcd.responses import (
+    AlarmResponse,
     AuthStatusResponse,
     DeleteResponse,
     HashResponse,
@@ -108,9 +111,11 @@ MESSAGES = Messages(
         HashRequest: "1 revision int",
         HashResponse: "1 header ResponseHeader, 2 hash uint, 3 compact_revision int",
         StatusResponse: "1 header ResponseHeader, 2 version string, 3 db_size int, 4 leader uint, 5 raft_index uint, "
-        "6 raft_term uint, 7 raft_applied_index uint, 9 db_size_in_use int, 10 is_learner bool",
+        "6 raft_term uint, 7 raft_applied_index uint, 8 errors string*, 9 db_size_in_use int, 10 is_learner bool",
         SnapshotResponse: "1 header ResponseHeader, 2 remaining_bytes uint, 3 blob bytes",
-        AlarmRequest: "1 action AlarmAction",
+        Alarm: "1 member_id uint, 2 alarm AlarmType",
+        AlarmRequest: "1 action AlarmAction, 2 member_id uint, 3 alarm AlarmType",
+        AlarmResponse: "1 header ResponseHeader, 2 alarms Alarm*",
         AuthStatusResponse: "1 header ResponseHeader, 2 enabled bool, 3 auth_revision uint",
     },
     {
@@ -121,5 +126,6 @@ MESSAGES = Messages(
         "Filter": get_args(Filter),
         "EventType": get_args(EventType),
         "AlarmAction": get_args(AlarmAction),
+        "AlarmType": get_args(AlarmType),
     },
 )

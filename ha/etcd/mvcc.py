@@ -55,6 +55,7 @@ class Store:
         self.compact_revision = 0
         self.size_bytes = 0
         """Size of all keys and values in all retained versions."""
+        self.versions_total = 0
         self._versions: dict[bytes, list[KeyValue]] = {}
         self._keys: list[bytes] = []
         self._pending: list[KeyValue] = []
@@ -216,6 +217,7 @@ class Store:
             versions = store._versions.setdefault(kv.key, [])
             versions.append(kv)
             store.size_bytes += len(kv.key) + len(kv.value)
+        store.versions_total = len(snapshot.base) + len(log)
         store._keys = sorted(store._versions)
         store._log = log
         revisions = [kv.mod_revision for kv in log]
@@ -235,6 +237,7 @@ class Store:
     def _append(self, versions: list[KeyValue], kv: KeyValue) -> None:
         versions.append(kv)
         self._pending.append(kv)
+        self.versions_total += 1
         self.size_bytes += len(kv.key) + len(kv.value)
 
     def _trim(self, keys: Iterable[bytes], revision: int) -> None:
@@ -247,6 +250,7 @@ class Store:
             if dropped_total and versions[dropped_total - 1].version:
                 dropped_total -= 1
             self.size_bytes -= sum(len(key) + len(kv.value) for kv in versions[:dropped_total])
+            self.versions_total -= dropped_total
             del versions[:dropped_total]
             if not versions:
                 del self._versions[key]

@@ -17,6 +17,7 @@ from contextlib import aclosing
 import msgspec
 import trio
 
+from ha.etcd.quota import DEFAULT_QUOTA_BYTES
 from ha.http import Client, HttpError
 from ha.world import Address, Credentials, Host, url, with_tls
 
@@ -46,6 +47,7 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     heartbeat_s: float
     election_s: float
     snapshot_count: int
+    quota_bytes: int = DEFAULT_QUOTA_BYTES
     progress_s: float = 1.0
     """Period of progress notifications. Our member has the same; etcd's default is ten minutes."""
     disk_faults: bool = False
@@ -111,6 +113,8 @@ def arguments(config: Config, version: tuple[int, ...] = (3, 5, 0)) -> list[str]
         "logger": "zap",
         "log-outputs": "stderr",
     }
+    if config.quota_bytes != DEFAULT_QUOTA_BYTES:
+        flags["quota-backend-bytes"] = config.quota_bytes
     if config.metrics_url is not None:
         flags["listen-metrics-urls"] = url(config.metrics_url, None)
     if version >= (3, 4, 13):

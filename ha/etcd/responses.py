@@ -13,6 +13,7 @@ from typing import TypeVar
 import msgspec
 
 from ha.etcd.api import (
+    Alarm,
     DeleteResult,
     HashResult,
     KeyValue,
@@ -140,6 +141,7 @@ class StatusResponse(HeaderResponse, frozen=True, rename="camel"):
     raft_index: int = 0
     raft_term: int = 0
     raft_applied_index: int = 0
+    errors: list[str] = []
     db_size_in_use: int = 0
     is_learner: bool = False
 
@@ -166,6 +168,10 @@ class SnapshotResponse(HeaderResponse, frozen=True):
 
     remaining_bytes: int = 0
     blob: bytes = b""
+
+
+class AlarmResponse(HeaderResponse, frozen=True):
+    alarms: list[Alarm] = []
 
 
 class AuthStatusResponse(HeaderResponse, frozen=True, rename="camel"):
@@ -198,6 +204,13 @@ class WatchLine(msgspec.Struct, frozen=True):
     """One line of a watch stream: a result, or the error that ends the stream."""
 
     result: WatchResponse | None = None
+    error: _StreamError | None = None
+
+
+class SnapshotLine(msgspec.Struct, frozen=True):
+    """One line of a snapshot stream: a part, or the error that ends the stream."""
+
+    result: SnapshotResponse = SnapshotResponse()
     error: _StreamError | None = None
 
 

@@ -3,14 +3,12 @@
 Requests for keys and watches go directly to the service. The others are rare, so they are translated to requests of the
 JSON gateway. It forwards requests for the remaining time of a lease to the leader.
 
-Not supported: changes of the membership and of the leader, which `ha.raft` does not offer; alarms and authentication.
-Defragmentation has nothing to do, because the store is in memory.
+Not supported: changes of the membership and of the leader, which `ha.raft` does not offer; authentication.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from hashlib import sha256
 from typing import TypeAlias, TypeVar
 
 import msgspec
@@ -39,11 +37,12 @@ from ha.etcd.api import (
     WatchRequest,
     WatchResult,
 )
-from ha.etcd.backup import encode_backup
 from ha.etcd.errors import INTERNAL, UNIMPLEMENTED, EtcdError
 from ha.etcd.gateway import Gateway
+from ha.etcd.maintenance import snapshot_parts
 from ha.etcd.messages import MESSAGES
 from ha.etcd.responses import (
+    AlarmResponse,
     AuthStatusResponse,
     DeleteResponse,
     HashResponse,
@@ -79,6 +78,8 @@ _TRANSLATED: Mapping[str, _Translation] = {
     "Lease/LeaseLeases": ("/v3/lease/leases", EmptyRequest, LeasesResponse),
     "Cluster/MemberList": ("/v3/cluster/member/list", EmptyRequest, MembersResponse),
     "Maintenance/Status": ("/v3/maintenance/status", EmptyRequest, StatusResponse),
+    "Maintenance/Alarm": ("/v3/maintenance/alarm", AlarmRequest, AlarmResponse),
+    "Maintenance/Defragment": ("/v3/maintenance/defragment", EmptyRequest, HeaderResponse),
     "Maintenance/HashKV": ("/v3/maintenance/hash", HashRequest, HashResponse),
 }
 """Path, request and response of the JSON gateway."""
@@ -95,9 +96,6 @@ _AUTH = """AuthEnable AuthDisable Authenticate UserAdd UserGet UserDelete UserCh
     UserRevokeRole RoleAdd RoleGet RoleDelete RoleGrantPermission RoleRevokePermission"""
 
 
-_BLOB_BYTES = 64 << 10
-
-
 class Rpc:
     """The gRPC API and a JSON gateway on one port. `methods` are the methods of `ha.grpc.server`."""
 
@@ -111,9 +109,7 @@ class Rpc:
             "KV/Compact": self._unary(CompactionRequest, self._operation(service.compact)),
             "Watch/Watch": self._watch,
             "Lease/LeaseKeepAlive": self._lease_keep_alive,
-            "Maintenance/Alarm": self._unary(AlarmRequest, self._alarm),
             "Maintenance/Snapshot": self._snapshot,
-            "Maintenance/Defragment": self._unary(EmptyRequest, self._defragment),
             "Auth/AuthStatus": self._unary(EmptyRequest, self._auth_status),
             "Auth/RoleList": self._unary(EmptyRequest, self._list_nothing),
             "Auth/UserList": self._unary(EmptyRequest, self._list_nothing),
@@ -223,26 +219,9 @@ class Rpc:
             await call.send(MESSAGES.encode(line.result))
 
     async def _snapshot(self, call: grpc.Call) -> None:
-        """Send the database of `ha.etcd.backup`, and then its hash."""
-        header, parts = self._header(self._service.revision), []
-        for part in encode_backup(self._service.machine):
-            parts.append(part)
-            await trio.lowlevel.checkpoint()  # let other tasks run
-        database = b"".join([*parts[-2:], *parts[:-2]])  # the first two pages are made last
-        for start in range(0, len(database), _BLOB_BYTES):
-            blob = database[start : start + _BLOB_BYTES]
-            remaining_bytes = len(database) - start - len(blob)
+        header = self._header(self._service.revision)
+        for remaining_bytes, blob in await snapshot_parts(self._service.machine):
             await call.send(MESSAGES.encode(SnapshotResponse(header, remaining_bytes, blob)))
-        await call.send(MESSAGES.encode(SnapshotResponse(header, 0, sha256(database).digest())))
-
-    async def _alarm(self, request: AlarmRequest) -> HeaderResponse:
-        """Return no alarms: none is ever raised."""
-        if request.action == "ACTIVATE":
-            raise grpc.StatusError(UNIMPLEMENTED, "alarms are not supported")
-        return HeaderResponse(self._header(self._service.revision))
-
-    async def _defragment(self, _request: EmptyRequest) -> HeaderResponse:
-        return HeaderResponse()
 
     async def _list_nothing(self, _request: EmptyRequest) -> HeaderResponse:
         """Return an empty list: there are no users and no roles."""

@@ -13,13 +13,17 @@ partition.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from math import floor, inf
-from typing import Literal, TypeAlias, TypeVar, cast
+from typing import Literal, NoReturn, TypeAlias, TypeVar, cast
 
 import trio
 
 from ha.etcd import txn as transactions
 from ha.etcd.api import (
+    Alarm,
+    AlarmRequest,
+    AlarmResult,
     CommandResult,
     CompactionRequest,
     DeleteRangeRequest,
@@ -43,14 +47,17 @@ from ha.etcd.errors import (
     FUTURE_REVISION,
     LEASE_TTL_TOO_LARGE,
     NO_LEADER,
+    NO_SPACE,
     TIMEOUT,
     TOO_LARGE,
     TOO_MANY_REQUESTS,
+    UNIMPLEMENTED,
     EtcdError,
     make_error,
 )
 from ha.etcd.lessor import Lessor
-from ha.etcd.machine import MAX_TTL_S, EtcdMachine
+from ha.etcd.machine import MAX_TTL_S, EtcdMachine, Observer
+from ha.etcd.quota import cost_bytes
 from ha.metrics import Histogram
 from ha.raft import Engine, NoLeaderError, OverloadedError, PeerStatistics, RaftError, Status, TooLargeError
 from ha.world import Random
@@ -62,6 +69,18 @@ LEADERLESS_ELECTIONS = 3
 """Election timeouts without a leader after which a stream that requires one ends (etcd's ``maxNoLeaderCnt``)."""
 
 _ResultT = TypeVar("_ResultT", bound=CommandResult)
+
+
+class _Overflow(Observer):
+    """Records the last write that was applied beyond the quota."""
+
+    def __init__(self) -> None:
+        self.cost = 0
+        self.happened = trio.Event()
+
+    def quota_exceeded(self, cost: int) -> None:
+        self.cost = cost
+        self.happened.set()
 
 
 class EtcdService:
@@ -78,7 +97,9 @@ class EtcdService:
         request_timeout_s: float,
         reads: Reads = "engine",
         is_hardened: bool = True,
+        member_id: int = 0,
     ) -> None:
+        self.member_id = member_id
         self.is_hardened = is_hardened
         self.machine = machine
         self.lessor = Lessor(machine, clock=trio.current_time, changed=self._wake)
@@ -97,6 +118,8 @@ class EtcdService:
         self._expiry = trio.CancelScope()
         self._woken = trio.Event()
         self._promotion = trio.lowlevel.ParkingLot()
+        self._overflow = _Overflow()
+        machine.observers.append(self._overflow)
 
     @property
     def status(self) -> Status:
@@ -163,7 +186,7 @@ class EtcdService:
     async def put_all(self, requests: Sequence[PutRequest]) -> list[PutResult | GrpcStatus]:
         """Execute independent puts concurrently. Return the result or the error of each."""
         self._reject_if_leaderless()
-        invalid = [transactions.check_put(request) for request in requests]
+        invalid = [transactions.check_put(request) or await self._check_quota(request) for request in requests]
         commands = [encode(request) for request, error in zip(requests, invalid, strict=True) if error is None]
         self.proposals_pending += len(commands)
         try:
@@ -239,6 +262,33 @@ class EtcdService:
         await self.barrier()
         return sorted(self.machine.leases.ttls_s)
 
+    # Alarms
+
+    async def alarm(self, request: AlarmRequest) -> AlarmResult:
+        """List, raise or disarm alarms. Each needs a quorum, as in etcd."""
+        if (request.action, request.alarm) == ("ACTIVATE", "CORRUPT"):
+            raise make_error(UNIMPLEMENTED, "the alarm CORRUPT is not supported")
+        return _expect(await self._propose(request), AlarmResult)
+
+    async def _check_quota(self, request: Request) -> GrpcStatus | None:
+        """Reject a request that does not fit into this member's quota, and raise the alarm."""
+        if self.machine.space.fits(cost_bytes(request)):
+            return None
+        if Alarm(self.member_id, "NOSPACE") not in self.machine.alarms:
+            with suppress(EtcdError):  # the next write tries again
+                await self.alarm(AlarmRequest("ACTIVATE", self.member_id, "NOSPACE"))
+        return NO_SPACE
+
+    async def _alarm_on_overflow(self) -> NoReturn:
+        """Raise the alarm after applying a write beyond the quota, unless it is an old one that a restart replayed."""
+        while True:
+            await self._overflow.happened.wait()
+            self._overflow.happened = trio.Event()
+            with suppress(EtcdError):  # the next write tries again
+                await self.barrier()
+                if not (self.machine.is_full or self.machine.space.fits(self._overflow.cost)):
+                    await self.alarm(AlarmRequest("ACTIVATE", self.member_id, "NOSPACE"))
+
     # Consensus
 
     async def barrier(self) -> None:
@@ -253,6 +303,7 @@ class EtcdService:
             raise _error(_status_of(error)) from error
 
     async def _propose(self, request: Request) -> CommandResult:
+        _raise_if(await self._check_quota(request))
         self._reject_if_leaderless()
         self.proposals_pending += 1
         try:
@@ -276,6 +327,7 @@ class EtcdService:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._follow_leadership)
             nursery.start_soon(self._expire_leases)
+            nursery.start_soon(self._alarm_on_overflow)
             task_status.started()
 
     async def _follow_leadership(self) -> None:

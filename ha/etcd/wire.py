@@ -20,6 +20,8 @@ import msgspec
 import orjson
 
 from ha.etcd.api import (
+    AlarmAction,
+    AlarmType,
     Comparison,
     DeleteResult,
     Done,
@@ -45,13 +47,15 @@ PROGRESS_HEADER = "ha-watch-progress-seconds"
 """Header with the period of progress notifications, from which our client detects a dead stream."""
 
 _CAMEL_FIELD = re.compile(rb'"[a-z]++[A-Z][A-Za-z]*+"\s*:')
-_HUMP = re.compile(r"(?<=[a-z])[A-Z]")
+_HUMP = re.compile(r"(?<=[a-z])(?!ID$|URLs$)[A-Z]")
 _ENUMERATIONS: dict[str, tuple[str, ...]] = {
     "result": get_args(Comparison),
     "target": get_args(Target),
     "sort_order": get_args(SortOrder),
     "sort_target": get_args(SortTarget),
     "filters": get_args(Filter),
+    "action": get_args(AlarmAction),
+    "alarm": get_args(AlarmType),
 }
 _STATUS_TEXT = {400: "Bad Request", 404: "Not Found", 500: "Internal Server Error", 503: "Service Unavailable"}
 

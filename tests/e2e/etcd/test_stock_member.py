@@ -23,7 +23,7 @@ async def test_restart_recovers_the_log_although_nothing_was_synced(
             client = EtcdClient(LOOPBACK, [address], timeout_s=10)
             for number in range(5):
                 await client.put(b"%d" % number, b"v")
-            journal = (tmp_path / "ours" / "raft" / "journal").read_bytes()
+            journal = (tmp_path / "ours" / "data" / "raft" / "journal").read_bytes()
             await client.aclose()
         assert len(journal) > 5 * 20
         async with our_member(tmp_path, **settings) as address:

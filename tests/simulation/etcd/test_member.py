@@ -318,7 +318,7 @@ async def test_a_large_snapshot_is_replaced_when_the_store_has_shrunk(world: Fak
     for _ in range(30):
         revision = await client.put(b"k", bytes(10_000))
     await trio.sleep(1)
-    assert len(world.disk("a", "etcd").read("raft/journal")) > 300_000
+    assert len(world.disk("a", "etcd").read("data/raft/journal")) > 300_000
     await client.compact(revision)
     await trio.sleep(1)
-    assert len(world.disk("a", "etcd").read("raft/journal")) < 20_000
+    assert len(world.disk("a", "etcd").read("data/raft/journal")) < 20_000
