@@ -31,6 +31,7 @@ from ha.spec.types import (
     is_duration,
     is_text,
     is_within_limits,
+    struct_info,
     struct_or_name,
     unwrap,
     word_of,
@@ -46,7 +47,7 @@ _INVALID: Final = object()
 def convert(node: Node, cls: type[S], problems: Problems, *, header: Iterable[str] = ()) -> S | None:
     """Return the struct, or None if there is any problem. `header`: keys that the caller has read already."""
     problems.lines[ROOT] = node.line
-    value = _Converter(problems).struct(node, inspect.type_info(cls), ROOT, frozenset(header))
+    value = _Converter(problems).struct(node, struct_info(cls), ROOT, frozenset(header))
     return value if isinstance(value, cls) else None
 
 
@@ -65,7 +66,7 @@ class _Converter:
         if not isinstance(node, Mapping):
             return self._wrong(node, type_, path)
         if type_.cls is Topology and path != ROOT and "roles" in node.entries:
-            system = self.struct(node, inspect.type_info(SystemSpec), path)
+            system = self.struct(node, struct_info(SystemSpec), path)
             return Topology.of_system(system) if isinstance(system, SystemSpec) else _INVALID
         values = self._fields(node, type_, path, header)
         is_real = values is not None and getattr(values.get("control_plane"), "engine", None) == "kubernetes"

@@ -6,6 +6,7 @@ The checks, the messages and the manual all use these functions.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 
 import msgspec
 from msgspec import inspect
@@ -64,13 +65,19 @@ def _has_format(type_: inspect.Type, name: str) -> bool:
     return False
 
 
+@cache
+def struct_info(cls: type[msgspec.Struct]) -> inspect.Type:
+    """Return msgspec's description of a struct. Computing it takes longer than loading a file."""
+    return inspect.type_info(cls)
+
+
 def fields_of(type_: inspect.Type | type[msgspec.Struct]) -> list[inspect.Field]:
     """Return the fields that a file may set, in order. Derived fields are computed when the file is loaded."""
 
     def is_derived(field: inspect.Field) -> bool:
         return isinstance(field.type, inspect.Metadata) and bool((field.type.extra or {}).get("derived"))
 
-    info = inspect.type_info(type_) if isinstance(type_, type) else type_
+    info = struct_info(type_) if isinstance(type_, type) else type_
     assert isinstance(info, inspect.StructType)
     return [field for field in info.fields if not is_derived(field)]
 
