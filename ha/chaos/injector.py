@@ -296,6 +296,7 @@ class Injector:
                 attested=not error,
                 evidence=dict(evidence),
                 error=error or None,
+                is_permanent=active.fault.is_permanent,
             )
         )
 

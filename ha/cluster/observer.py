@@ -172,10 +172,10 @@ class Observer:
         last: tuple[object, ...] | None = None
         while True:
             status = await member_status(client, timeout_s=_TIMEOUT_S)
-            if status is not None and last != (True, status.term, self._leader_node(node, status)):
+            if status is not None and last != (True, status.term, self._leader_node(node, status), status.alarms):
                 status = await self._plan.store.exact_status(client, status, timeout_s=_TIMEOUT_S)
             leader = self._leader_node(node, status)
-            seen = (status is not None, status and status.term, leader)
+            seen = (status is not None, status and status.term, leader, status and status.alarms)
             if seen != last:
                 last = seen
                 self._emit(
@@ -187,6 +187,7 @@ class Observer:
                         term=status.term if status else None,
                         leader=leader,
                         revision=status.revision if status else None,
+                        alarms=list(status.alarms) if status else [],
                     )
                 )
             await self.pause()

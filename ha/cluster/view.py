@@ -38,6 +38,7 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     term: int
     revision: int
     is_learner: bool = False
+    alarms: tuple[str, ...] = ()
 
 
 class _Header(msgspec.Struct):
@@ -50,6 +51,8 @@ class _StatusResponse(msgspec.Struct):
     leader: str = "0"
     raftTerm: str = "0"  # noqa: N815  (etcd's own field name)
     isLearner: bool = False  # noqa: N815
+    errors: list[str] = []
+    """An alarm is listed as ``memberID:123 alarm:NOSPACE``."""
 
 
 async def fetch(client: Client, method: str, path: str, *, body: bytes = b"", timeout_s: float) -> bytes | None:
@@ -73,6 +76,7 @@ async def member_status(client: Client, *, timeout_s: float) -> MemberStatus | N
         term=int(status.raftTerm),
         revision=int(status.header.revision),
         is_learner=status.isLearner,
+        alarms=tuple(sorted({one.partition("alarm:")[2].strip() for one in status.errors if "alarm:" in one})),
     )
 
 

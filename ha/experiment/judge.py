@@ -348,6 +348,7 @@ def _fault_record(inject: FaultEvent, undone: Sequence[FaultEvent], restarts: li
         undo_evidence={what: seen for undo in undone for what, seen in undo.evidence.items()},
         error=next((event.error for event in (inject, *undone) if event.error), None),
         restarts=restarts,
+        is_permanent=inject.is_permanent,
     )
 
 

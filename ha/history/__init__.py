@@ -141,6 +141,8 @@ class FaultEvent(_Event, frozen=True, tag="fault"):
     attested: bool = False
     evidence: dict[str, object] = {}
     error: str | None = None
+    is_permanent: bool = False
+    """It is never undone: its nodes are lost."""
 
 
 StepOutcome: TypeAlias = Literal["ok", "refused", "failed", "timeout", "interrupted"]
@@ -221,6 +223,8 @@ class MemberSample(_Event, frozen=True, tag="member"):
     term: int | None = None
     leader: str | None = None
     revision: int | None = None
+    alarms: list[str] = []
+    """The alarms of the store that it knows, such as NOSPACE."""
 
 
 class MembersChange(_Event, frozen=True, tag="members"):

@@ -241,6 +241,8 @@ class FaultRecord(msgspec.Struct, frozen=True, kw_only=True):
     error: str | None = None
     restarts: list[Restart] = []
     """Of the single processes that it killed. One that stayed down until all faults were undone may be missing."""
+    is_permanent: bool = False
+    """It is never undone: its nodes are lost."""
 
 
 class Claim(msgspec.Struct, frozen=True, kw_only=True):

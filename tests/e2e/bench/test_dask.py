@@ -118,5 +118,5 @@ def test_rounds_survive_the_loss_of_a_worker(
         job = remote.Job("the job", _load_missing_topology, ())
         run_in_trio(remote.distribute, address, [job], lambda _: None, lambda *_: None)
 
-    with pytest.raises(ClusterError, match=r"cannot run the job: missing\.yaml"):
+    with pytest.raises(ClusterError, match=r"cannot run the job: no such file"):
         distribute()
