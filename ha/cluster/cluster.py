@@ -102,7 +102,9 @@ def plan_cluster(
         cluster_token=f"ha-{name}",
         certificates=issue_certificates(world, topology),
         service_subnet=world.shared_subnet,
-        member_link_faults=experiments is None or any(hits_member_links(topology, one) for one in experiments),
+        member_link_faults=experiments is None
+        or bool(topology.sites)
+        or any(hits_member_links(topology, one) for one in experiments),
         disk_faults=experiments is None or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults),
         programs=programs,
     )
@@ -119,6 +121,7 @@ class Cluster(Supervisor):
         super().__init__(world, plan.nodes, backoff_s=timings.container_backoff, backoff_max_s=restart_s)
         self.has_probes = not plan.topology.is_hardened
         self._exit_causes = ExitCauses(world)
+        self.sites = plan.topology.sites
         self.plan = plan
         self.supervisor: Supervisor = self
         self.credentials: Mapping[int, Credentials] = plan.certificates.admin

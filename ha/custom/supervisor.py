@@ -28,6 +28,7 @@ class SystemSupervisor(Supervisor):
     def __init__(self, world: RealWorld, system: SystemSpec, nodes: Mapping[str, NodePlan]) -> None:
         super().__init__(world, nodes, backoff_s=_BACKOFF_S, backoff_max_s=_BACKOFF_S)
         self._system = system
+        self.sites = system.sites
         self._marks = {node: world.disk_path(node, plan.process) / SET_UP_MARK for node, plan in nodes.items()}
         self._signalled: set[str] = set()
         """Nodes whose process a fault is ending."""

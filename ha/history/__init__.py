@@ -41,6 +41,8 @@ __all__ = [
     "ProcessRestart",
     "ReadyChange",
     "Revision",
+    "RoundTrip",
+    "SitesMeasured",
     "Rollback",
     "StaleConnections",
     "StepBegin",
@@ -181,6 +183,22 @@ class StepEvent(_Event, frozen=True, tag="step"):
     def is_done(self) -> bool:
         """Whether it ended as the experiment expects."""
         return self.outcome in ("ok", "refused")
+
+
+class RoundTrip(msgspec.Struct, frozen=True, kw_only=True):
+    """The time from one site to another and back: as the topology states it, and the shortest that was measured."""
+
+    sites: tuple[str, str]
+    planned_s: float
+    measured_s: float
+
+
+class SitesMeasured(_Event, frozen=True, tag="sites"):
+    """The latencies between the sites are in force. It is recorded before the first node boots."""
+
+    nodes: dict[str, str]
+    """The site of each node, and of ``clients``."""
+    round_trips: list[RoundTrip]
 
 
 class ProcessRestart(_Event, frozen=True, tag="restart"):
@@ -423,6 +441,7 @@ Event: TypeAlias = (
     | FaultEvent
     | StepBegin
     | StepEvent
+    | SitesMeasured
     | ProcessRestart
     | LeaderClaim
     | NodeReady

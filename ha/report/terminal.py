@@ -18,7 +18,7 @@ from rich.text import Text
 
 from ha.check.causes import in_force, is_crash
 from ha.history.result import Recovery, Result, Run, Unavailability
-from ha.report import anomalies, text
+from ha.report import anomalies, sites, text
 from ha.report.finding import finding, findings, lost_nodes, partial_outage, reactions
 from ha.report.leadership import rival_clauses
 from ha.spec import PHASES
@@ -40,6 +40,7 @@ def summary(run: Run) -> Text:
     """What `ha run` prints: faults, outages, recovery, failed checks, report, and the verdict as the last line."""
     result, (headline, unexplained) = run.result, findings(run)
     head = [*_row("fault", _wrapped(_faults(result))), *_row("clients", _wrapped(_clients(result)))]
+    head += _row("sites", _wrapped([Text(line) for line in sites.summary(run)]))
     head += _row("in outage", [Text(clause) for clause in partial_outage(run)])
     head += _row("also", _wrapped([Text(clause) for clause in (*unexplained, *lost_nodes(run), *rival_clauses(run))]))
     tail = [

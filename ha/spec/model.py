@@ -21,6 +21,7 @@ from ha.spec.schedule import Fault as Fault  # noqa: PLC0414  (they were defined
 from ha.spec.schedule import LogLine as LogLine  # noqa: PLC0414
 from ha.spec.schedule import Target as Target  # noqa: PLC0414
 from ha.spec.steps import Steps
+from ha.spec.sites import Sites
 from ha.spec.system import SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
@@ -90,6 +91,7 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "this. With a real control plane or with programs, the default is namespaces."
         ),
     ] = "loopback"
+    sites: Sites = []
     images: Images = "known"
     manifests: TopologyManifests = []
     programs: Programs = []
@@ -103,8 +105,8 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     @classmethod
     def of_system(cls, system: SystemSpec) -> Topology:
         """Return the topology that a System stands for. Its fields of Kubernetes have no meaning."""
-        name, description = system.name, system.description
-        return cls(name=name, nodes=[], network="namespaces", description=description, system_or_unset=system)
+        name, text, sites = system.name, system.description, system.sites
+        return cls(name=name, nodes=[], network="namespaces", sites=sites, description=text, system_or_unset=system)
 
     @property
     def system(self) -> SystemSpec | None:

@@ -17,6 +17,7 @@ from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engine
 from ha.spec.expect import Bound
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
+from ha.spec.sites import SITE, check_sites
 from ha.spec.targets import NODE_NAME, Targets, count_taken, is_about_leader, is_fixed
 from ha.spec.timings import Timings, nearest_preset
 from ha.spec.vocabulary import CLIENTS, Phase, SafetyChecker
@@ -37,6 +38,7 @@ _FROM_CLIENTS = Target(select=CLIENTS)
 
 
 def topology(spec: Topology, report: Report) -> None:
+    check_sites(spec.sites, spec.node_roles, report, can_grow=spec.system is None)
     if spec.system is not None:
         system_rules.system(spec.system, report)
         return
@@ -369,6 +371,10 @@ def _report_unknown_target(topology: Topology, targets: Targets, select: str, pa
     nodes, names = list(targets.nodes), targets.selectors
     if select == CLIENTS:
         report(path, "the clients can only be the other end of links", allowed="'from: clients', with any target")
+    elif select.startswith(SITE):
+        sites = [name for name in names if name.startswith(SITE)]
+        allowed = ", ".join(sites) or "a topology with sites"
+        report(path, f"topology {topology.name!r} has no {select}", allowed=allowed, near=nearest(select, sites))
     elif topology.system is None and NODE_NAME.fullmatch(select):
         message = f"topology {topology.name!r} has no node {select!r}"
         report(path, message, allowed=", ".join(nodes), near=nearest(select, nodes))

@@ -12,6 +12,7 @@ from typing import Annotated, Literal, NamedTuple, TypeAlias
 import msgspec
 from msgspec import Meta, field
 
+from ha.spec.sites import Sites
 from ha.spec.vocabulary import Name, Period, SafetyChecker, WorkloadType
 
 Text: TypeAlias = Annotated[str, Meta(extra={"format": "text"})]
@@ -169,6 +170,7 @@ class SystemSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
             "transactions on lists, by the workload list-append.",
         ),
     ]
+    sites: Sites = []
     ready_within_s: Annotated[
         Period, Meta(description="Time within which all nodes must be ready, at the start and after the faults.")
     ] = field(name="ready_within", default=60.0)

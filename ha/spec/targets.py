@@ -13,6 +13,7 @@ from typing import Literal, NamedTuple, Protocol
 
 from ha.spec.model import Target, Topology
 from ha.spec.steps import NEW, STEP_KINDS, Step, target_of
+from ha.spec.sites import SITE, Site, site_of
 from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import ROLES, Component, Role
 
@@ -24,6 +25,8 @@ class Selector(NamedTuple):
     component: str | None = None
     part: Literal["all", "leader", "followers"] = "all"
     """The leader of the component and its followers are resolved when the fault is injected."""
+    includes: Callable[[str], bool] = lambda _: True
+    """A further condition on the name of a node."""
 
 
 SELECTORS: Mapping[str, Selector] = {
@@ -60,7 +63,14 @@ def components(topology: Topology, role: Role) -> list[str]:
 def cluster_selectors(topology: Topology) -> dict[str, Selector]:
     """Return the targets of a Kubernetes cluster, apart from its nodes. The name of a program selects its nodes."""
     names = [program.name for program in topology.programs if program.name not in SELECTORS]
-    return {**SELECTORS, **{name: Selector(component=name) for name in names}}
+    return {**SELECTORS, **{name: Selector(component=name) for name in names}, **_site_selectors(topology.sites)}
+
+
+def _site_selectors(sites: Sequence[Site]) -> dict[str, Selector]:
+    def select(site: Site) -> Selector:
+        return Selector(includes=lambda node: site_of(sites, node) is site)
+
+    return {f"{SITE}{site.name}": select(site) for site in sites}
 
 
 def system_selectors(system: SystemSpec) -> dict[str, Selector]:
@@ -72,12 +82,12 @@ def system_selectors(system: SystemSpec) -> dict[str, Selector]:
     for prefix, role in led.items():
         selectors[f"{prefix}leader"] = Selector(component=role, part="leader")
         selectors[f"{prefix}followers"] = Selector(component=role, part="followers")
-    return selectors
+    return selectors | _site_selectors(system.sites)
 
 
 def is_about_leader(select: str) -> bool:
     """Report whether a target is resolved when the fault is injected."""
-    return select.rpartition("-")[2] in ("leader", "followers")
+    return select.rpartition("-")[2] in ("leader", "followers") and not select.startswith(SITE)
 
 
 def count_taken(target: Target, selected: int) -> int:
@@ -127,11 +137,11 @@ class Targets:
         """Return all nodes that may be selected at some time, in order."""
         if select not in self.selectors:
             return [select] if select in self.nodes else []
-        role, component, _ = self.selectors[select]
+        role, component, _, includes = self.selectors[select]
         return [
             name
             for name, node in self.nodes.items()
-            if role in (None, node.role) and component in (None, *node.components)
+            if role in (None, node.role) and component in (None, *node.components) and includes(name)
         ]
 
     def count(self, select: str) -> int:
@@ -150,7 +160,7 @@ class Targets:
 
     async def select(self, select: str, find_leader: Callable[[str], Awaitable[str]]) -> list[str]:
         """Return the nodes that are selected now. `find_leader` returns the node on which a component leads."""
-        _, component, part = self.selectors.get(select, Selector())
+        _, component, part, _ = self.selectors.get(select, Selector())
         if part == "all":
             return self.candidates(select)
         assert component is not None, "only a component has a leader"

@@ -8,10 +8,12 @@ from contextlib import asynccontextmanager
 import trio
 
 from ha.concurrency import background
-from ha.history import ComponentExit
+from ha.history import ComponentExit, SitesMeasured
+from ha.spec.sites import site_of
 from ha.system.protocols import EventLog, Running
+from ha.system.sites import place_nodes
 from ha.system.supervisor import Supervisor
-from ha.world import Host
+from ha.world import CLIENTS, Host, NotAttestedError
 
 _POLL_MIN_S = 0.02
 _POLL_MAX_S = 0.5
@@ -41,6 +43,8 @@ async def bring_up(
     Yields a host with the name `client` and the credentials of the system. With a `log`, the system is observed.
     """
     supervisor = running.supervisor
+    if supervisor.sites:
+        await _place(supervisor, log)
     async with supervisor.world.client(client, running.credentials) as host, background() as nursery:
         await nursery.start(supervisor.supervise)
         if log is not None:
@@ -49,6 +53,16 @@ async def bring_up(
         await supervisor.boot_all()
         await running.wait_ready(host, timeout_s=running.ready_limit_s, on_wait=on_wait)
         yield host
+
+
+async def _place(supervisor: Supervisor, log: EventLog | None) -> None:
+    try:
+        round_trips = await place_nodes(supervisor)
+    except NotAttestedError as error:
+        raise NotReadyError(str(error)) from error
+    if log is not None:
+        nodes = {node: site_of(supervisor.sites, node).name for node in [*supervisor.nodes, CLIENTS]}
+        log.event(SitesMeasured(at_s=log.now_s(), nodes=nodes, round_trips=round_trips))
 
 
 async def poll_ready(

@@ -10,7 +10,7 @@ end of one fault does not end another.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from math import inf
 
@@ -19,6 +19,7 @@ import trio
 
 from ha.concurrency import gather
 from ha.history.result import NodeRecord
+from ha.spec.sites import Site
 from ha.world import Evidence, HoldKind, Holds, NotAttestedError, ProcessExit, ProcessInfo, Signal, World
 
 
@@ -46,6 +47,8 @@ class Supervisor:
 
     has_probes = False
     """Whether the system replaces processes that do not respond. See `replaces`."""
+    sites: Sequence[Site] = ()
+    """See `ha.system.sites`."""
 
     def __init__(self, world: World, nodes: Mapping[str, NodePlan], *, backoff_s: float, backoff_max_s: float) -> None:
         self.world = world

@@ -17,7 +17,7 @@ is named by its entry point, ``"package.module:function"``.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import cache
 from ipaddress import IPv4Network
@@ -423,6 +423,13 @@ class World(Protocol):
         """Delete all files of one process, or of all processes of a node. They must not be running.
 
         Raises LookupError for an unknown node, NotAttestedError when there were no files.
+        """
+        ...
+
+    async def set_latencies(self, latency_s: Callable[[str, str], float]) -> None:
+        """Give every link a latency for good. Call it at most once, before any node boots or any client opens.
+
+        `latency_s` is called with both ends of each link: nodes, or `CLIENTS` for the clients of the load.
         """
         ...
 

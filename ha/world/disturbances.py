@@ -7,7 +7,8 @@ wait because of it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from itertools import permutations
 from typing import TypeAlias
 
 import msgspec
@@ -116,6 +117,14 @@ DiskDisturbance: TypeAlias = DiskFull | DiskError | SlowDisk | TornWrite
 """Without `BitFlip`, which changes the data and not how the disk works."""
 ClockDisturbance: TypeAlias = ClockOffset | ClockRate
 Disturbance: TypeAlias = LinkDisturbance | DiskDisturbance | BitFlip | ClockDisturbance | Throttle
+
+
+def delays_between(nodes: Iterable[str], latency_s: Callable[[str, str], float]) -> list[Delay]:
+    """Return the fewest delays that give each link among the nodes its latency."""
+    links: dict[float, list[Link]] = {}
+    for link in permutations(nodes, 2):
+        links.setdefault(latency_s(*link), []).append(link)
+    return [Delay(tuple(same), one_s) for one_s, same in links.items() if one_s]
 
 
 def describe(disturbance: Disturbance) -> dict[str, object]:

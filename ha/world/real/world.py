@@ -25,7 +25,7 @@ import os
 import random
 import shutil
 import sys
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from importlib import import_module
 from pathlib import Path
@@ -37,6 +37,7 @@ from ha.world import (
     CLIENTS,
     Authority,
     Credentials,
+    Delay,
     Disturbance,
     Evidence,
     Holds,
@@ -48,7 +49,7 @@ from ha.world import (
     ProcessInfo,
     Signal,
 )
-from ha.world.disturbances import LinkDisturbance
+from ha.world.disturbances import LinkDisturbance, delays_between
 from ha.world.real.disk import RealDisk
 from ha.world.real.disturbances import Disturbances
 from ha.world.real.host import Log, NoProcesses, RealHost, open_log
@@ -58,6 +59,8 @@ from ha.world.real.namespaces.forwarder import Forwarder
 from ha.world.real.namespaces.link_disturbances import LinkDisturbances
 from ha.world.real.network import LoopbackNetwork, Subnet, shared_subnet
 from ha.world.real.resource_usage import proportional_set_size
+from ha.world.real.routes import Routes
+from ha.world.real.shared_memory import SharedMemory
 from ha.world.real.tls import WARM_UP
 from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import WorldLostError, ZygoteClient
@@ -84,6 +87,7 @@ class RealWorld:
         self._zygote = ZygoteClient(process.socket)
         self._disturbances = Disturbances(self._zygote, setup.nodes, self._directory / "disks", setup.seed)
         self._holds: dict[str, Holds] = {}
+        self._client_delays: list[Delay] = []
         self._closing: trio.Event | None = None
 
     def address(self, node: str) -> str:
@@ -132,8 +136,14 @@ class RealWorld:
             self._subnet.return_client_address(address)
             os.close(fd)
 
-    def _client_network(self, address: str, tls: Mapping[int, Credentials] | None, _node: str) -> LoopbackNetwork:
-        return LoopbackNetwork(address, tls=tls)
+    def _client_network(self, address: str, tls: Mapping[int, Credentials] | None, node: str) -> LoopbackNetwork:
+        if node != CLIENTS or not self._client_delays:
+            return LoopbackNetwork(address, tls=tls)
+        nodes, subnets, shared = self._setup.nodes, self._setup.subnets, SharedMemory([])
+        jitter = random.Random(self._setup.seed)  # noqa: S311  (reproducible on purpose)
+        routes = Routes(CLIENTS, nodes, subnets, shared=shared, random=jitter, spawn=trio.lowlevel.spawn_system_task)
+        routes.set_active([protocol.ActiveDisturbance(i, delay) for i, delay in enumerate(self._client_delays)])
+        return LoopbackNetwork(address, routes, tls=tls)
 
     async def boot(self, node: str, name: str, program: str, config: bytes) -> ProcessInfo:
         return await self._zygote.start(node, name, program, config, {}, boot=True)
@@ -177,6 +187,12 @@ class RealWorld:
 
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         return await self._disturbances.wipe(node, process=process)
+
+    async def set_latencies(self, latency_s: Callable[[str, str], float]) -> None:
+        for delay in delays_between(self._setup.nodes, latency_s):
+            await self.impose(delay)
+        if CLIENTS not in self._setup.nodes:  # on loopback, they delay their own connections
+            self._client_delays = delays_between([*self._setup.nodes, CLIENTS], latency_s)
 
     async def impose(self, disturbance: Disturbance) -> Evidence:
         return await self._disturbances.impose(disturbance)

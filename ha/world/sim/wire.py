@@ -14,7 +14,8 @@ The latency is a constant plus an exponential queueing delay, so messages of dif
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
+from itertools import permutations
 from math import log
 from random import Random
 from typing import TYPE_CHECKING, TypeAlias
@@ -42,11 +43,12 @@ class _Link:
     """One direction between two addresses: its disturbances, its pipes, and counters for evidence."""
 
     __slots__ = (
-        "bandwidths", "cuts", "delays", "free_at", "held_bytes", "losses", "lost", "pipes", "refusals", "refused",
-        "stalled",
+        "bandwidths", "cuts", "delays", "free_at", "held_bytes", "latency_s", "losses", "lost", "pipes", "refusals",
+        "refused", "stalled",
     )  # fmt: skip
 
     def __init__(self) -> None:
+        self.latency_s = _LATENCY_S
         self.cuts = 0
         """Number of reasons why nothing passes: cuts, and ends without power."""
         self.refusals = 0
@@ -90,6 +92,11 @@ class Wire:
             found.cuts = len({source, destination} & self._silent)
         return found
 
+    def set_latencies(self, addresses: Mapping[str, str], latency_s: Callable[[str, str], float]) -> None:
+        """Set the latency of all links among some addresses, which are by name. See `World.set_latencies`."""
+        for (a, source), (b, destination) in permutations(addresses.items(), 2):
+            self.link(source, destination).latency_s = _LATENCY_S + latency_s(a, b)
+
     def is_cut(self, source: str, destination: str) -> bool:
         return self.link(source, destination).cuts > 0
 
@@ -100,7 +107,7 @@ class Wire:
         if link.bandwidths:
             slowest = min(limit.bytes_per_s for limit in link.bandwidths)
             at = link.free_at = max(at, link.free_at) + size_bytes / slowest
-        at += _LATENCY_S - log(1.0 - random()) * _QUEUEING_S
+        at += link.latency_s - log(1.0 - random()) * _QUEUEING_S
         for delay in link.delays:
             at += delay.latency_s + delay.jitter_s * random()
         return at

@@ -107,6 +107,7 @@ class SimWorld:
         self.disturbances = SimDisturbances(
             self.wire, ChainMap(self._addresses, self._clients), self._disks, self.clock, self._trace, throttles
         )
+        self._set_client_latencies: Callable[[str], None] = lambda _: None
         self._last_pid = 100
         self._nursery: trio.Nursery | None = None
 
@@ -195,6 +196,7 @@ class SimWorld:
         host = self.new_host(name, name)
         if is_load:
             self._clients[CLIENTS] = host.address
+            self._set_client_latencies(host.address)
         host.net.tls = tls or {}
         try:
             yield host
@@ -406,6 +408,11 @@ class SimWorld:
             raise NotAttestedError(f"the disk of {node} is empty")
         self._trace(f"wipe {node}/{process or '*'}")
         return {"emptied": lost}
+
+    async def set_latencies(self, latency_s: Callable[[str, str], float]) -> None:
+        nodes = dict(self._addresses)
+        self.wire.set_latencies(nodes, latency_s)
+        self._set_client_latencies = lambda ip: self.wire.set_latencies({**nodes, CLIENTS: ip}, latency_s)
 
     async def impose(self, disturbance: Disturbance) -> Evidence:
         await trio.lowlevel.checkpoint()
