@@ -232,9 +232,10 @@ def _check_promises(
 
 
 def _slow_s(scenario: Scenario, measured: Sequence[Operation]) -> dict[str, float]:
-    """A user's system is slow by its own standard, unless the experiment limits or compares its degradation."""
+    """A user's system, or one with sites, is slow by its own standard, unless the experiment limits or compares it."""
     limits = scenario.experiment.expect.degradation
-    if scenario.topology.system is None or limits or isinstance(scenario.experiment, SettlingExperiment):
+    is_known = scenario.topology.system is None and not scenario.topology.sites
+    if is_known or limits or isinstance(scenario.experiment, SettlingExperiment):
         return {str(group): one.slow_s for group, one in limits.items() if one.slow_s is not None}
     return degradation.relative_slow_s(measured)
 

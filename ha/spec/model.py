@@ -20,8 +20,8 @@ from ha.spec.operators import ExperimentManifests, Images, Program, Programs, To
 from ha.spec.schedule import Fault as Fault  # noqa: PLC0414  (they were defined here)
 from ha.spec.schedule import LogLine as LogLine  # noqa: PLC0414
 from ha.spec.schedule import Target as Target  # noqa: PLC0414
-from ha.spec.steps import Steps
 from ha.spec.sites import Sites
+from ha.spec.steps import Steps
 from ha.spec.system import SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (

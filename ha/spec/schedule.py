@@ -25,7 +25,8 @@ class Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
             "controller-manager-leader, cloud-controller-manager-leader. The role etcd means the hosts of the etcd "
             "members, stacked or external. In a System: a node, a role, all, leader, followers, ROLE-leader or "
             "ROLE-followers. After a fault with `for: forever`: lost, and survivors, which are the other nodes of "
-            "their roles. In a step also new, the next unused machine, and learner."
+            "their roles. In a step also new, the next unused machine, and learner. site:NAME: the nodes of a "
+            "site."
         ),
     ]
     take: Annotated[

@@ -12,8 +12,8 @@ from itertools import count
 from typing import Literal, NamedTuple, Protocol
 
 from ha.spec.model import Target, Topology
-from ha.spec.steps import NEW, STEP_KINDS, Step, target_of
 from ha.spec.sites import SITE, Site, site_of
+from ha.spec.steps import NEW, STEP_KINDS, Step, target_of
 from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import ROLES, Component, Role
 
