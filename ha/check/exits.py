@@ -7,6 +7,7 @@ cannot.
 Kubernetes also ends components on purpose, whatever the fault hit. Such an exit is no crash if the logs show its cause:
 
 * The kubelet restarts a component that fails its probe.
+* A step stops a component to change it, and a removed etcd member exits.
 * A user's program, such as an operator, may exit when it loses its Lease or its API server.
 * An API server exits if etcd does not serve at its start.
 * A component that leads by a Lease exits when it loses it, or if its API server does not serve at its start. The real
@@ -28,6 +29,8 @@ NO_ETCD = "etcd did not serve at its start"
 LOST_LEASE = "it lost its Lease"
 NO_API_SERVER = "its API server did not serve at its start"
 USER_PROGRAM = "it is the user's program, which may exit when the cluster fails"
+STOPPED_BY_STEP = "a step stopped it"
+REMOVED = "its member was removed"
 
 _ENDS_PROCESSES = {*OF_PROCESSES, "disk-full", "disk-error", "bit-flip", "torn-write"}
 _WAITS_FOR_API_SERVER = {"kube-scheduler", "kube-controller-manager"}
@@ -58,7 +61,11 @@ def before_faults(
 ) -> list[ComponentExit]:
     """The exits of components before the first fault, whatever their cause."""
     first_s = min((fault.injected_s for fault in faults), default=inf)
-    return [end for end in _component_exits(events, nodes) if end.at_s < first_s]
+    return [
+        end
+        for end in _component_exits(events, nodes)
+        if end.at_s < first_s and end.cause not in (STOPPED_BY_STEP, REMOVED)
+    ]
 
 
 def _component_exits(events: Sequence[Event], nodes: Sequence[NodeRecord]) -> list[ComponentExit]:
@@ -67,6 +74,8 @@ def _component_exits(events: Sequence[Event], nodes: Sequence[NodeRecord]) -> li
 
 
 def _is_reaction(end: ComponentExit, faults: Sequence[FaultRecord]) -> bool:
+    if end.cause in (STOPPED_BY_STEP, REMOVED):
+        return True
     if end.process in _LEADS_BY_LEASE and end.cause in (LOST_LEASE, NO_API_SERVER, None):
         return True  # None: histories of earlier releases have no causes
     is_documented = end.cause in (FAILED_PROBE, USER_PROGRAM) or (end.cause, end.process) == (NO_ETCD, "kube-apiserver")

@@ -6,6 +6,7 @@ it, a kubelet could bypass the API server. Unlike with kubeadm, a component uses
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from ipaddress import IPv4Network
 
 import msgspec
@@ -39,8 +40,8 @@ class Certificates(msgspec.Struct, frozen=True, kw_only=True):
         return self.components[node, component] if self.components else None
 
 
-def issue_certificates(world: World, topology: Topology) -> Certificates:  # noqa: C901  (one line for each certificate)
-    """Create the authorities of a cluster, and issue all its certificates."""
+def issue_certificates(world: World, topology: Topology, spares: Mapping[str, str] | None = None) -> Certificates:  # noqa: C901  (one line for each certificate)
+    """Create the authorities of a cluster, and issue all its certificates. `spares`: the roles of spare machines."""
     if topology.insecure:
         return Certificates()
     kubernetes, etcd = world.authority("kubernetes"), world.authority("etcd")
@@ -51,13 +52,14 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:  # noq
         names = dict.fromkeys([*addresses, *map(world.outside, addresses)])
         components[node, component] = authority.issue(f"{node}.{component}", identity, tuple(names))
 
-    for node, role in topology.node_roles.items():
+    roles = {**topology.node_roles, **(spares or {})}
+    for node, role in roles.items():
         address = world.address(node)
         if role == "load-balancer":
             components[node, "load-balancer"] = admin.anonymous()
             continue
         issue(kubernetes, node, "kubelet", Identity(f"system:node:{node}", ("system:nodes",)), address)
-        if role == topology.etcd_role:
+        if role in (topology.etcd_role, "etcd"):
             issue(etcd, node, "etcd", Identity(node), address)
         if role != "etcd":
             issue(kubernetes, node, "kube-proxy", Identity("system:kube-proxy"))
@@ -76,7 +78,7 @@ def issue_certificates(world: World, topology: Topology) -> Certificates:  # noq
         front_proxy = world.authority("front-proxy")
         for name, names in {FRONT_PROXY_CLIENT: [], METRICS_SERVER: [f"{METRICS_SERVER}.kube-system.svc"]}.items():
             shared = front_proxy.issue(name, Identity(name), names)
-            components |= {(node, name): shared for node in topology.names("control-plane")}
+            components |= {(node, name): shared for node, role in roles.items() if role == "control-plane"}
         signer = world.authority("service-accounts").issue("signer", Identity("service-accounts"))
     return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem, service_accounts=signer)
 

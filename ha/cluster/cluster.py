@@ -5,21 +5,23 @@ The first process of a node is the kubelet or the load balancer. As with kubeadm
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing, nullcontext
 from functools import partial
 
 import trio
 
-from ha.check.exits import FAILED_PROBE
+from ha.check.exits import FAILED_PROBE, REMOVED, STOPPED_BY_STEP
 from ha.cluster.apply import apply_manifests
 from ha.cluster.certificates import issue_certificates
+from ha.cluster.changes import ChangingCluster, ServingMembers
 from ha.cluster.exit_causes import ExitCauses
 from ha.cluster.extra_args import fail_on_exits
 from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
+from ha.cluster.steps import STEPS
 from ha.cluster.view import View, fetch, is_api_server_ready, member_status
 from ha.cluster.workloads import drivers
 from ha.concurrency import background
@@ -35,13 +37,14 @@ from ha.kube.kinds import CONFIG_MAP, NODE, Object
 from ha.kube.taints import UNINITIALIZED, has_taint
 from ha.spec import Experiment, Topology
 from ha.spec.faults import FAULT_KINDS
+from ha.spec.machines import spare_machines
 from ha.spec.manifests import read_manifests
 from ha.spec.rules import hits_member_links
 from ha.spec.timings import grace_period_s
-from ha.system import EventLog, Supervisor, poll_ready
+from ha.system import EventLog, StepCall, Supervisor, poll_ready
 from ha.system.engine import Engine
 from ha.workload import Context, Driver
-from ha.world import Credentials, Host, ProcessExit, World
+from ha.world import Address, Credentials, Evidence, Host, ProcessExit, World
 
 _PROBE_KEY = b"ha-ready"
 _APPLY_TIMEOUT_S = 20.0
@@ -51,19 +54,25 @@ class _Clients:
     """Clients of the components. They keep their connections between polls, because TLS handshakes are expensive."""
 
     def __init__(self, host: Host, plan: Plan) -> None:
-        self._members = {node: Client(host.net, address) for node, address in plan.members.items()}
-        self._api_servers = {node: Client(host.net, address) for node, address in plan.api_servers.items()}
+        self._net = host.net
+        self._clients: dict[Address, Client] = {}
         self._plan = plan
         self._balancer = plan.balancer_stats and Client(host.net, plan.balancer_stats)
         self.endpoint = plan.endpoint and KubeClient(host.net, plan.endpoint, user_agent="ha-cluster", timeout_s=1.0)
 
-    async def unready(self, nodes: Collection[str]) -> list[str]:
+    def _client(self, address: Address) -> Client:
+        if address not in self._clients:
+            self._clients[address] = Client(self._net, address)
+        return self._clients[address]
+
+    async def unready(self, plan: Plan, nodes: Collection[str]) -> list[str]:
         unready = []
-        for node, client in self._members.items():
-            if node in nodes and (problem := await _member_problem(client)):
+        for node, address in plan.members.items():
+            is_learner = node in plan.learners
+            if node in nodes and (problem := await _member_problem(self._client(address), is_learner=is_learner)):
                 unready.append(f"the etcd member on {node} {problem}")
-        for node, client in self._api_servers.items():
-            if node in nodes and not await is_api_server_ready(client, timeout_s=1.0):
+        for node, address in plan.api_servers.items():
+            if node in nodes and not await is_api_server_ready(self._client(address), timeout_s=1.0):
                 unready.append(f"kube-apiserver on {node} is not ready")
         return unready
 
@@ -81,7 +90,7 @@ class _Clients:
         ]
 
     async def aclose(self) -> None:
-        for client in (*self._members.values(), *self._api_servers.values(), self._balancer):
+        for client in (*self._clients.values(), self._balancer):
             if client is not None:
                 await client.aclose()
         if self.endpoint is not None:
@@ -96,11 +105,13 @@ def plan_cluster(
     programs: Engine[Plan] | None = None,
 ) -> Plan:
     """Issue the certificates and plan the nodes. See `ha.system.System.deploy` and `plan`."""
+    spares = spare_machines(topology, experiments)
     return plan(
         topology,
-        {node: world.address(node) for node in topology.node_roles},
+        {node: world.address(node) for node in [*topology.node_roles, *spares]},
+        spares=spares,
         cluster_token=f"ha-{name}",
-        certificates=issue_certificates(world, topology),
+        certificates=issue_certificates(world, topology, spares),
         service_subnet=world.shared_subnet,
         member_link_faults=experiments is None
         or bool(topology.sites)
@@ -110,7 +121,7 @@ def plan_cluster(
     )
 
 
-class Cluster(Supervisor):
+class Cluster(ChangingCluster):
     """The nodes of a plan. See `ha.system.Running` for the methods. It applies the manifests of `experiments`."""
 
     def __init__(self, world: World, plan: Plan, experiments: Sequence[Experiment] | None = None) -> None:
@@ -118,41 +129,56 @@ class Cluster(Supervisor):
         restart_s = timings.container_backoff_max
         if not plan.topology.is_hardened:  # an API server backs off as well, while its etcd does
             restart_s += timings.container_backoff_max + grace_period_s(timings)
-        super().__init__(world, plan.nodes, backoff_s=timings.container_backoff, backoff_max_s=restart_s)
+        super().__init__(world, plan, backoff_max_s=restart_s)
         self.has_probes = not plan.topology.is_hardened
         self._exit_causes = ExitCauses(world)
         self.sites = plan.topology.sites
-        self.plan = plan
         self.supervisor: Supervisor = self
         self.credentials: Mapping[int, Credentials] = plan.certificates.admin
         self.ready_limit_s = plan.control_plane.ready_limit_s
         self._is_set_up = False
         self._is_new = True
         self._manifests = [path for one in experiments or () for path in one.manifests]
-        self._without_proxy = plan.kubernetes_nodes
-        """The nodes on which kube-proxy has not been seen yet."""
+        self._with_proxy: set[str] = set()
+        """The nodes on which kube-proxy has been seen."""
 
     def exit_cause(self, node: str, end: ProcessExit) -> str | None:
-        is_component = node in self.nodes and end.name in self.nodes[node].components
-        return self._exit_causes.find(node, end) if is_component else None
+        if end.name not in self._components.get(node, ()):
+            return None
+        cause = self._exit_causes.find(node, end)
+        if self.was_stopped(node, end.pid):
+            return STOPPED_BY_STEP
+        return REMOVED if end.name == "etcd" and node not in self.plan.members and end.code is not None else cause
 
     def replaces(self, node: str, end: ProcessExit) -> bool:
         return self.exit_cause(node, end) == FAILED_PROBE
 
+    @property
+    def steps(self) -> Mapping[str, Callable[[StepCall], Awaitable[Evidence]]]:
+        return {name: partial(step, self) for name, step in STEPS.items()}
+
     def view(self, host: Host) -> View:
-        return View(host, self.plan)
+        return View(host, self.plan, cluster=self)
 
     def driver(self, context: Context) -> Driver:
         pod_nodes = [self.nodes[node].address for node in self.plan.pod_nodes]
-        return drivers.driver(self.plan.endpoint, self.plan.members, pod_nodes, context)
+        return drivers.driver(self.plan.endpoint, ServingMembers(self), pod_nodes, context)
 
     async def observe(self, host: Host, log: EventLog, poll_s: float) -> None:
         async with trio.open_nursery() as nursery:
             runs = PodRuns(self.world, self.plan, nursery, emit=log.event, now_s=log.now_s)
-            await Observer(host, self.plan, emit=runs.observe, now_s=log.now_s, poll_s=poll_s).run()
+            observer = Observer(host, self.plan, emit=runs.observe, now_s=log.now_s, poll_s=poll_s)
+            await self.run_observer(observer, host, log)
+
+    async def run_observer(self, observer: Observer, host: Host, log: EventLog) -> None:
+        """Run an observer until cancelled. It follows the plan, and records the changes of the members."""
+        members = [partial(self.follow_members, host, log.event, log.now_s)] if self.plan.is_changeable else []
+        with self.following(lambda: observer.follow(self.plan)):
+            async with background(*members):
+                await observer.run()
 
     async def inspect(self, host: Host, log: EventLog, experiment: Experiment, reads: Sequence[Operation]) -> None:
-        inspection = Inspection(host, self.world, self.plan, emit=log.event, now_s=log.now_s)
+        inspection = Inspection(host, self.world, self.surviving_plan(), emit=log.event, now_s=log.now_s)
         await inspection.run(reads)
         if any(workload.type == "churn" for workload in experiment.workloads):
             await inspection.endpoints("churn")
@@ -181,7 +207,7 @@ class Cluster(Supervisor):
     ) -> None:
         """Wait until all nodes that are on are ready. Raises NotReadyError. `on_wait` is called with what is missing.
 
-        Every etcd member must be a voter and have a leader, every API server must pass /readyz, every Node must be
+        Every etcd member must have a leader, every API server must pass /readyz, every Node must be
         Ready, and the endpoint must accept a write. Without a control plane, the store must accept a write.
         kube-proxy must have started once on every Node, and the load balancer must use every API server.
 
@@ -215,11 +241,12 @@ class Cluster(Supervisor):
     async def unready(self, host: Host, nodes: Collection[str]) -> list[str]:
         """Describe the etcd members and API servers on these nodes that are not ready."""
         async with aclosing(_Clients(host, self.plan)) as clients:
-            return await clients.unready(nodes)
+            return await clients.unready(self.plan, nodes)
 
     async def _problems(self, host: Host, clients: _Clients) -> list[str]:
         """Describe what is not ready."""
-        unready = await clients.unready(self.plan.nodes.keys() - self._off)
+        await self.refresh_members(host)
+        unready = await clients.unready(self.plan, self.plan.nodes.keys() - self._off)
         if unready:
             return unready
         if clients.endpoint is None:
@@ -252,13 +279,18 @@ class Cluster(Supervisor):
         return problems
 
     async def _proxy_problems(self) -> list[str]:
-        for node in list(self._without_proxy):
+        missing = []
+        for node in [node for node in self.plan.kubernetes_nodes if node not in self._with_proxy]:
             if any(process.name == "kube-proxy" for process in await self.world.processes(node)):
-                self._without_proxy = [other for other in self._without_proxy if other != node]
-        return [f"kube-proxy has not started on {node}" for node in self._without_proxy if node not in self._off]
+                self._with_proxy.add(node)
+            elif node not in self._off:
+                missing.append(f"kube-proxy has not started on {node}")
+        return missing
 
     async def _store_problems(self, host: Host) -> list[str]:
-        members = [address for node, address in self.plan.members.items() if node not in self._off]
+        members = [self.plan.members[node] for node in self.plan.voters if node not in self._off]
+        if not members:
+            return ["no voting etcd member is on"]
         client = EtcdClient(host.net, members, timeout_s=1.0)
         try:
             await client.put(_PROBE_KEY, b"")
@@ -276,14 +308,14 @@ async def _write(client: KubeClient) -> None:
     await client.delete(CONFIG_MAP, created["metadata"]["name"], "kube-system")
 
 
-async def _member_problem(client: Client) -> str:
+async def _member_problem(client: Client, *, is_learner: bool) -> str:
     """Return why an etcd member is not ready, or an empty string."""
     status = await member_status(client, timeout_s=1.0)
     if status is None:
         return "does not respond"
     if status.leader_id in ("", "0"):
         return "has no leader"
-    return "is a learner" if status.is_learner else ""
+    return "is a learner" if status.is_learner and not is_learner else ""
 
 
 async def _connection_problems(plan: Plan, host: Host, timeout_s: float) -> list[str]:

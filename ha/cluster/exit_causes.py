@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 
-from ha.check.exits import FAILED_PROBE, LOST_LEASE, NO_API_SERVER, NO_ETCD
+from ha.check.exits import FAILED_PROBE, LOST_LEASE, NO_API_SERVER, NO_ETCD, REMOVED
 from ha.world import ProcessExit, World
 
 _LOST_LEASE = re.compile(r"LostLeaseError|FencedError|[Ll]eaderelection lost")
 _NO_API_SERVER = re.compile(r"failed to wait for apiserver being healthy|unable to load configmap based")
 _NO_ETCD = re.compile(r"etcd did not serve at the start|error creating storage factory: context deadline exceeded")
 _FAILED_HOOK = re.compile(r'PostStartHook \\?"[^"]+" failed')
+_REMOVED = re.compile(r"the member has been permanently removed from the cluster")
 _ETCD_ERROR = re.compile(r"etcdserver: |retrying of unary invoker failed")
 
 
@@ -42,6 +43,8 @@ def cause_in(end: ProcessExit, log: str, kubelet_log: str) -> str:
         return FAILED_PROBE
     if end.code is None:
         return ""
+    if end.name == "etcd" and _REMOVED.search(log):
+        return REMOVED
     if _NO_ETCD.search(log) or (_FAILED_HOOK.search(log) and _ETCD_ERROR.search(log)):
         return NO_ETCD
     if _LOST_LEASE.search(log):

@@ -10,7 +10,7 @@ PodDisruptionBudgets only after the first eviction, through the control-plane en
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Literal
 
@@ -130,17 +130,45 @@ class Observer:
         self._evicted = trio.Event()
         self._ready: dict[str, bool] = {}
         self._blind: dict[str, bool] = {}
+        self._watches = [MergedWatch(one) for one in (self._lease_changed, self._node_changed, self._pod_changed)]
+        self._nursery: trio.Nursery | None = None
+        self._members: dict[str, list[trio.CancelScope]] = {}
+        self._api_servers: set[str] = set()
 
     async def run(self) -> None:
         """Observe until cancelled."""
-        async with trio.open_nursery() as nursery:
-            for node, address in self._plan.members.items():
-                nursery.start_soon(self._poll_member, node, address)
-                nursery.start_soon(self._poll_digests, node, address)
+        async with trio.open_nursery() as self._nursery:
+            self._follow_members()
             if self._plan.balancer_stats is not None:
-                nursery.start_soon(self._poll_balancer, self._plan.balancer_stats)
-            leases, nodes, pods = map(MergedWatch, (self._lease_changed, self._node_changed, self._pod_changed))
-            for node, address in self._plan.api_servers.items():
+                self._nursery.start_soon(self._poll_balancer, self._plan.balancer_stats)
+            self._follow_api_servers()
+            if self._plan.endpoint is not None:
+                await self._evicted.wait()
+                await self._watch_budgets(self._client(self._plan.endpoint), self._watches[2])
+
+    def follow(self, plan: Plan) -> None:
+        """Observe the members and API servers of another plan from now on."""
+        self._plan = plan
+        if self._nursery is not None:
+            self._follow_members()
+            self._follow_api_servers()
+
+    def _follow_members(self) -> None:
+        for node in [node for node in self._members if node not in self._plan.members]:
+            for scope in self._members.pop(node):
+                scope.cancel()
+            self._emit(MemberSample(at_s=self._now_s(), member=node, node=node, reachable=False))
+        for node, address in self._plan.members.items():
+            if node not in self._members:
+                polls = self._poll_member, self._poll_digests
+                self._members[node] = [self._start(partial(poll, node, address)) for poll in polls]
+
+    def _follow_api_servers(self) -> None:
+        """A removed API server stays observed: it is not ready."""
+        leases, nodes, pods = self._watches
+        for node, address in self._plan.api_servers.items():
+            if node not in self._api_servers:
+                self._api_servers.add(node)
                 client = self._client(address)
                 informer = partial(Informer, client, host=self._host, backoff_max_s=_BACKOFF_MAX_S)
                 informers = [
@@ -148,10 +176,18 @@ class Observer:
                     informer(NODE, on_change=nodes.update),
                     informer(POD, on_change=pods.update),
                 ]
-                nursery.start_soon(self._observe_api_server, node, address, client, informers)
-            if self._plan.endpoint is not None:
-                await self._evicted.wait()
-                await self._watch_budgets(self._client(self._plan.endpoint), pods)
+                self._start(partial(self._observe_api_server, node, address, client, informers))
+
+    def _start(self, task: Callable[[], Awaitable[None]]) -> trio.CancelScope:
+        scope = trio.CancelScope()
+
+        async def run() -> None:
+            with scope:
+                await task()
+
+        assert self._nursery is not None
+        self._nursery.start_soon(run)
+        return scope
 
     def _client(self, address: Address) -> KubeClient:
         return KubeClient(self._host.net, address, user_agent="ha-observer", timeout_s=1.0)

@@ -2,6 +2,8 @@
 
 As with kubeadm, a machine starts only the kubelet (or the load balancer). Etcd and the control plane are
 static pods. The hosts of an external etcd run a standalone kubelet.
+
+Steps replace the plan while the cluster runs (`ha.cluster.changes`). `Plan.nodes` follows from the other fields.
 """
 
 from __future__ import annotations
@@ -14,8 +16,8 @@ from ha.cluster import manifests
 from ha.cluster.certificates import Certificates
 from ha.cluster.engines import BALANCERS, CONTROL_PLANES, STORES
 from ha.cluster.engines.balancer import Balancer
-from ha.cluster.engines.control_plane import ControlPlane, time_scale
-from ha.cluster.engines.store import Store
+from ha.cluster.engines.control_plane import ControlPlane, default_etcd_servers, time_scale
+from ha.cluster.engines.store import MemberSettings, Store
 from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS
 from ha.cluster.probes import probe_credentials
 from ha.history.result import NodeRecord
@@ -50,7 +52,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     api_servers: dict[str, Address]
     """By node."""
     members: dict[str, Address]
-    """Client addresses of the etcd members, by node. A member has the name of its node."""
+    """Client addresses of the etcd members, by node. A member has the name of its node. Dead ones count."""
     disk_faults: bool
     """Whether faults may hit the disks of etcd members."""
     relayed_members: dict[str, Address]
@@ -58,10 +60,39 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     balancer_stats: Address | None
     certificates: Certificates
     addresses: Mapping[str, str] = {}
-    """By node."""
+    """By node, including the spare machines."""
     cluster_token: str = ""
     service_subnet: str = ""
     """The cluster IPs of a real control plane."""
+    programs: Engine[Plan] | None = None
+    """Launches the programs of the topology, if it has any."""
+    is_changeable: bool = False
+    """Whether steps or a user may change the members."""
+    roles: dict[str, Role] = {}
+    """The machines in use."""
+    spares: dict[str, Role] = {}
+    """The machines that steps may add."""
+    learners: tuple[str, ...] = ()
+    member_settings: dict[str, MemberSettings] = {}
+    """For each node with a static pod of etcd. A member that a user removed keeps its pod."""
+    etcd_servers: dict[str, tuple[str, ...]] = {}
+    """The members that each API server uses."""
+    chosen_members: tuple[str, ...] = ()
+    """The members that ``use-members`` has chosen for all API servers."""
+
+    @property
+    def voters(self) -> list[str]:
+        return [node for node in self.members if node not in self.learners]
+
+    def with_nodes(self) -> Plan:
+        """Return the plan whose nodes have the configuration that follows from its other fields."""
+        servers = {node: self.etcd_servers.get(node) or default_etcd_servers(self, node) for node in self.api_servers}
+        draft = msgspec.structs.replace(self, nodes={}, etcd_servers=servers)
+        nodes = {
+            name: _balancer_node(draft, name) if role == "load-balancer" else _kubelet_node(draft, name, role)
+            for name, role in self.roles.items()
+        }
+        return msgspec.structs.replace(draft, nodes=nodes)
 
     @property
     def store(self) -> Store:
@@ -126,24 +157,32 @@ def plan(
     disk_faults: bool = False,
     service_subnet: str = "",
     programs: Engine[Plan] | None = None,
+    spares: Mapping[str, Role] | None = None,
 ) -> Plan:
     """Plan a cluster. `addresses` are by node name. Without `certificates` the cluster is insecure.
 
     `member_link_faults`: faults may hit links between etcd members. On loopback, real members get relays.
     `disk_faults`: faults may hit the disks of etcd members. Then the syncs of real members are intercepted.
     `programs`: launches the programs of the topology, if it has any.
+    `spares`: see `ha.spec.machines`. With spare machines, the plan follows the members that the store reports.
     """
     assert programs is not None or not topology.programs, "`ha.cluster.system.deploy` supplies it"
     roles = topology.kubernetes_roles
     control_planes = topology.names("control-plane")
     etcd_hosts = topology.names(topology.etcd_role)
     needs_relays = member_link_faults and topology.network == "loopback"
-    is_relayed = needs_relays and engine_of(topology, "etcd").is_real and len(etcd_hosts) > 1
+    possible_hosts = [*etcd_hosts, *(spares or ())]
+    is_relayed = needs_relays and engine_of(topology, "etcd").is_real and len(possible_hosts) > 1
     balanced = "load-balancer" in roles
     front = "load-balancer" if balanced else next(iter(control_planes), None)
     draft = Plan(  # without nodes, because their configurations contain these addresses
         topology=topology,
         nodes={},
+        roles=roles,
+        spares=dict(spares or {}),
+        is_changeable=bool(spares),
+        programs=programs,
+        member_settings=dict.fromkeys(etcd_hosts, MemberSettings(initial_cluster=tuple(etcd_hosts))),
         addresses=addresses,
         cluster_token=cluster_token,
         service_subnet=service_subnet,
@@ -152,14 +191,10 @@ def plan(
         api_servers={name: Address(addresses[name], API_SERVER) for name in control_planes},
         members={name: Address(addresses[name], ETCD_CLIENT) for name in etcd_hosts},
         disk_faults=disk_faults,
-        relayed_members={name: Address(addresses[name], ETCD_BEHIND_RELAY) for name in etcd_hosts if is_relayed},
+        relayed_members={name: Address(addresses[name], ETCD_BEHIND_RELAY) for name in possible_hosts if is_relayed},
         balancer_stats=Address(addresses["load-balancer"], LOAD_BALANCER_STATS) if balanced else None,
     )
-    nodes = {
-        name: _balancer_node(draft, name) if role == "load-balancer" else _kubelet_node(draft, name, role, programs)
-        for name, role in roles.items()
-    }
-    return msgspec.structs.replace(draft, nodes=nodes)
+    return draft.with_nodes()
 
 
 def _balancer_node(draft: Plan, name: str) -> NodePlan:
@@ -175,9 +210,9 @@ def _balancer_node(draft: Plan, name: str) -> NodePlan:
     )
 
 
-def _kubelet_node(draft: Plan, name: str, role: Role, programs: Engine[Plan] | None) -> NodePlan:
-    timings = draft.topology.timings
-    launches = draft.store.launch(draft, name) if name in draft.members else []
+def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
+    timings, programs = draft.topology.timings, draft.programs
+    launches = draft.store.launch(draft, name) if name in draft.member_settings else []
     if name in draft.api_servers:
         launches += draft.control_plane.launch(draft, name)
     static_pod_images = STATIC_POD_IMAGES | manifests.images(draft.control_plane.programs)

@@ -76,6 +76,6 @@ def probe_credentials(plan: Plan, node: str) -> dict[int, Credentials]:
     if kubelet is None or plan.topology.is_hardened:
         return {}
     found = {METRICS[component]: kubelet.anonymous() for component in _PATHS if component != "etcd"}
-    if node in plan.members and (member := plan.certificates.of(node, "etcd")) is not None:
+    if node in plan.member_settings and (member := plan.certificates.of(node, "etcd")) is not None:
         found[METRICS["etcd"]] = member
     return found

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 import msgspec
 import trio
 
+from ha.cluster.ports import ETCD_CLIENT
 from ha.concurrency import gather
 from ha.etcd.api import HashResult
 from ha.etcd.client import EtcdClient
@@ -22,11 +23,13 @@ from ha.system import NoLeaderSeenError
 from ha.world import Address, Host
 
 if TYPE_CHECKING:  # the plan imports every component, which `ha status` does not need
+    from ha.cluster.changes import ChangingCluster
     from ha.cluster.plan import Plan
 
 LEADER_ELECTIONS = ("kube-scheduler", "kube-controller-manager", "cloud-controller-manager")
 """The components with leader election. Each is also the name of a Lease in kube-system."""
 
+_OF_MEMBERS = ("etcd", "etcd-leader", "etcd-followers", "learner", "voters")
 _T = TypeVar("_T")
 
 
@@ -130,41 +133,68 @@ def lease_holder(identity: str, nodes: list[str]) -> str | None:
 
 
 class View:
-    """Queries the members and API servers of one cluster from a client's host."""
+    """Queries the members and API servers of one cluster from a client's host. With `cluster`, it follows its plan."""
 
-    def __init__(self, host: Host, plan: Plan, *, timeout_s: float = 1.0) -> None:
+    def __init__(
+        self, host: Host, plan: Plan, *, timeout_s: float = 1.0, cluster: ChangingCluster | None = None
+    ) -> None:
         self._host = host
-        self._plan = plan
-        self.voters: Collection[str] = plan.members
+        self._first_plan = plan
+        self._cluster = cluster
         self._timeout_s = timeout_s
-        self._members = {node: Client(host.net, address) for node, address in plan.members.items()}
-        self._store = EtcdClient(host.net, list(plan.members.values()), timeout_s=timeout_s)
+        hosts = [*plan.roles, *plan.spares]
+        self._addresses = {node: Address(plan.addresses[node], ETCD_CLIENT) for node in hosts} | plan.members
+        self._clients = {node: Client(host.net, address) for node, address in self._addresses.items()}
+        self._store = EtcdClient(host.net, list(self._addresses.values()), timeout_s=timeout_s)
+
+    @property
+    def _plan(self) -> Plan:
+        return self._first_plan if self._cluster is None else self._cluster.plan
+
+    @property
+    def _members(self) -> dict[str, Client]:
+        return {node: self._clients[node] for node in self._plan.members}
+
+    @property
+    def voters(self) -> Collection[str]:
+        return self._plan.voters
 
     async def aclose(self) -> None:
-        for client in self._members.values():
+        for client in self._clients.values():
             await client.aclose()
         await self._store.aclose()
 
     async def select(self, select: str) -> list[str]:
         """See `ha.system.Selection`."""
+        if self._cluster is not None and select in _OF_MEMBERS:
+            await self._cluster.refresh_members(self._host)
+        plan = self._plan
+        if select in plan.spares:
+            return [select]
+        if select in ("learner", "voters"):
+            return list(plan.learners) if select == "learner" else plan.voters
+        found = await self._select_nodes(select)
+        return [node for node in found if node in self._plan.members] if select in _OF_MEMBERS else found
+
+    async def _select_nodes(self, select: str) -> list[str]:
         return await Targets(self._plan.nodes, cluster_selectors(self._plan.topology)).select(
             select, lambda component: self.etcd_leader() if component == "etcd" else self.lease_leader(component)
         )
 
     async def statuses(self) -> dict[str, MemberStatus | None]:
         """The status of every member, by node."""
-        return await self._query(lambda node: member_status(self._members[node], timeout_s=self._timeout_s))
+        return await self._query(lambda node: member_status(self._clients[node], timeout_s=self._timeout_s))
 
     async def digests(self) -> dict[str, dict[int, int]]:
         """The digests of what every member has applied, by node and log index."""
-        return await self._query(lambda node: member_digests(self._members[node], timeout_s=self._timeout_s))
+        return await self._query(lambda node: member_digests(self._clients[node], timeout_s=self._timeout_s))
 
     async def hashes(self, revision: int) -> dict[str, HashResult | EtcdError]:
         """The hash of every member's keys at a revision, by node, or the error of the query."""
 
         async def hash_keys(node: str) -> HashResult | EtcdError:
             try:
-                return await self._store.hash_kv(self._plan.members[node], revision)
+                return await self._store.hash_kv(self._addresses[node], revision)
             except EtcdError as error:
                 return error
 
@@ -172,7 +202,8 @@ class View:
 
     async def _query(self, query: Callable[[str], Awaitable[_T]]) -> dict[str, _T]:
         """Query all members concurrently. Returns the results by node."""
-        return dict(zip(self._members, await gather(query, self._members), strict=True))
+        nodes = list(self._plan.members)
+        return dict(zip(nodes, await gather(query, nodes), strict=True))
 
     async def etcd_leader(self, *, within_s: float = 10.0) -> str:
         """Wait for an etcd leader, and return its node. Raises NoLeaderSeenError.
@@ -181,14 +212,15 @@ class View:
         """
         statuses: dict[str, MemberStatus | None] = {}
         found: str | None = None
+        members = self._members
 
         async def poll(node: str) -> None:
             nonlocal found
             while True:
-                statuses[node] = await member_status(self._members[node], timeout_s=self._timeout_s)
+                statuses[node] = await member_status(members[node], timeout_s=self._timeout_s)
                 terms = [status.term for status in statuses.values() if status is not None]
-                is_majority = bool(terms) and terms.count(max(terms)) > len(self._members) / 2
-                if is_majority or len(statuses) == len(self._members):
+                is_majority = bool(terms) and terms.count(max(terms)) > len(members) / 2
+                if is_majority or len(statuses) == len(members):
                     found = leader_of(statuses)
                 if found is not None:
                     nursery.cancel_scope.cancel()
@@ -196,7 +228,7 @@ class View:
 
         with trio.move_on_after(within_s):
             async with trio.open_nursery() as nursery:
-                for node in self._members:
+                for node in members:
                     nursery.start_soon(poll, node)
         if found is None:
             raise NoLeaderSeenError(f"no etcd member was leader within {within_s:g} s")

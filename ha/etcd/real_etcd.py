@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from contextlib import aclosing
+from typing import Literal
 
 import msgspec
 import trio
@@ -28,13 +29,16 @@ _VERSION = re.compile(rb"etcd Version: (\d+)\.(\d+)\.(\d+)")
 
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One member of a static cluster. Addresses are ``"ip:port"``. Times are rounded to whole milliseconds."""
+    """One member. Addresses are ``"ip:port"``. Times are rounded to whole milliseconds."""
 
     binary: str
     """Path of the executable."""
     name: str
     members: dict[str, str]
-    """Name → peer address."""
+    """Name → peer address: the initial cluster."""
+    initial_cluster_state: Literal["new", "existing"] = "new"
+    force_new_cluster: bool = False
+    strict_reconfig_check: bool = True
     listen_peer: str | None = None
     """Where it accepts its peers, if a relay does so at its peer address (`ha.etcd.peer_relay`)."""
     client_url: str
@@ -56,7 +60,7 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Replace this process with etcd. Raises OSError if it cannot be executed."""
-    if not host.disk.list("data"):
+    if config.initial_cluster_state == "new" and not host.disk.list("data"):
         await _wait_previous_member(host, config)
     argv = arguments(config, await read_version(config.binary))
     host.log("executing", argv=argv)
@@ -105,7 +109,7 @@ def arguments(config: Config, version: tuple[int, ...] = (3, 5, 0)) -> list[str]
         "listen-peer-urls": url(config.listen_peer, tls) if config.listen_peer else peer,
         "initial-advertise-peer-urls": peer,
         "initial-cluster": ",".join(f"{name}={url(address, tls)}" for name, address in config.members.items()),
-        "initial-cluster-state": "new",
+        "initial-cluster-state": config.initial_cluster_state,
         "initial-cluster-token": config.cluster_token,
         "heartbeat-interval": round(config.heartbeat_s * 1000),
         "election-timeout": round(config.election_s * 1000),
@@ -115,6 +119,10 @@ def arguments(config: Config, version: tuple[int, ...] = (3, 5, 0)) -> list[str]
     }
     if config.quota_bytes != DEFAULT_QUOTA_BYTES:
         flags["quota-backend-bytes"] = config.quota_bytes
+    if config.force_new_cluster:
+        flags["force-new-cluster"] = "true"
+    if not config.strict_reconfig_check:
+        flags["strict-reconfig-check"] = "false"
     if config.metrics_url is not None:
         flags["listen-metrics-urls"] = url(config.metrics_url, None)
     if version >= (3, 4, 13):

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from ha.experiment.manual_faults import PORT, ManualFaults
 from ha.spec import Topology
+from ha.spec.machines import machines
 from ha.system import Running, System, bring_up
 from ha.system.state import SystemState
 from ha.world import Address, Host
@@ -53,7 +54,7 @@ async def serve_system(
         on_wait(missing)
         load_page()  # takes a while the first time, so do it while the nodes boot
 
-    nodes = list(topology.node_roles)
+    nodes = machines(topology, None)
     state_file = directory / "cluster.json"
     async with open_world(nodes=nodes, directory=directory, seed=seed, network=topology.network) as world:
         running = system.deploy(world, topology, name, None)

@@ -29,6 +29,7 @@ from ha.history import Operation
 from ha.history.result import ArrivalCounts, NodeRecord
 from ha.spec import Experiment, Scenario
 from ha.spec.comparison import SettlingExperiment
+from ha.spec.machines import machines
 from ha.spec.vocabulary import NetworkName
 from ha.system import NotReadyError, Running, StartFailedError, System, bring_up
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
@@ -98,7 +99,7 @@ async def execute(
 
     Raises NotReadyError if the cluster does not come up, and NotSetUpError if it rejects the clients.
     """
-    topology, nodes = scenario.topology, list(scenario.topology.node_roles)
+    topology, nodes = scenario.topology, machines(scenario.topology, [scenario.experiment])
     timers: list[TimerSample] = []
     sample = partial(sample_timers, lambda late_s: timers.append(TimerSample(recording.now_s(), late_s)))
     try:

@@ -88,7 +88,8 @@ async def observe(
     load = nullcontext(host) if topology.system is None else faults.world.client("load", is_load=True)
     async with load as load_host, trio.open_nursery() as nursery:
         if isinstance(running, Cluster):
-            nursery.start_soon(_AdaptiveObserver(host, running.plan, faults, emit=seen.event, now_s=now_s).run)
+            observer = _AdaptiveObserver(host, running.plan, faults, emit=seen.event, now_s=now_s)
+            nursery.start_soon(running.run_observer, observer, host, EventLog(seen.event, now_s))
         else:
             nursery.start_soon(running.observe, host, EventLog(seen.event, now_s), _SYSTEM_POLL_S)
         while True:

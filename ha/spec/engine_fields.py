@@ -41,6 +41,9 @@ class Etcd(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     snapshot_count: Annotated[
         int, Meta(ge=1, le=1_000_000, description="Log entries between two snapshots, like etcd's flag of this name.")
     ] = 10_000
+    strict_reconfig_check: Annotated[
+        bool, Meta(description="Refuse a change of the members that would cost the quorum, like etcd's flag.")
+    ] = True
 
 
 class LoadBalancer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -79,8 +79,10 @@ class Running(Protocol):
 class Selection(Protocol):
     """Finds the nodes that a fault hits."""
 
-    voters: Collection[str]
-    """The nodes that elect the leader."""
+    @property
+    def voters(self) -> Collection[str]:
+        """The nodes that elect the leader."""
+        ...
 
     async def select(self, select: str) -> list[str]:
         """Return the nodes that are selected now: see `ha.spec.targets`. Raises NoLeaderSeenError."""

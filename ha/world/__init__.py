@@ -419,6 +419,10 @@ class World(Protocol):
         """
         ...
 
+    def disk(self, node: str, process: str) -> Disk:
+        """The disk of a process, from outside. Call it again after that process has ended."""
+        ...
+
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         """Delete all files of one process, or of all processes of a node. They must not be running.
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ha.cluster.manifests import PROXY_DAEMON_SET
-from ha.cluster.ports import API_SERVER
+from ha.cluster.ports import API_SERVER, ETCD_CLIENT
 from ha.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
 from ha.etcd.connections import Keepalive
 from ha.etcd.round_robin import READ_TIMEOUT_S
@@ -54,17 +54,27 @@ def time_scale(timings: Timings) -> float:
 
 def etcd_servers(plan: Plan, node: str) -> list[Address]:
     """Return the members that the API server of a node uses."""
-    if node in plan.members:
-        return [plan.members[node]]
-    members = list(plan.members.values())
+    return [Address(plan.addresses[member], ETCD_CLIENT) for member in plan.etcd_servers[node]]
+
+
+def default_etcd_servers(plan: Plan, node: str) -> tuple[str, ...]:
+    """Return the current voters that the API server of a node should use: the chosen ones, or else its own."""
+    chosen = [member for member in plan.chosen_members if member in plan.voters]
+    if not chosen and node in plan.members:
+        return (node,)
+    members = chosen or plan.voters
     if plan.topology.control_plane.etcd_servers == "one":
-        return [members[list(plan.api_servers).index(node) % len(members)]]
-    return members
+        return (members[_position(node) % len(members)],)
+    return tuple(members)
+
+
+def _position(node: str) -> int:
+    return int(node.rpartition("-")[2]) - 1
 
 
 def _api_server(plan: Plan, node: str) -> apiserver.Config:
     endpoints = etcd_servers(plan, node)
-    first = list(plan.api_servers).index(node) % len(endpoints)  # hardened: each prefers another member
+    first = _position(node) % len(endpoints)  # hardened: each prefers another member
     endpoints = endpoints[first:] + endpoints[:first]
     tls, timings = plan.certificates.of(node, "kube-apiserver"), plan.topology.timings
     keepalive = Keepalive(idle_s=timings.etcd_keepalive, timeout_s=timings.etcd_keepalive_timeout)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
-from ha.cluster.ports import ETCD_METRICS, ETCD_PEER
+import msgspec
+
+from ha.cluster.ports import ETCD_CLIENT, ETCD_METRICS, ETCD_PEER
 from ha.cluster.view import MemberStatus, exact_status
 from ha.etcd import member, peer_relay, real_etcd
 from ha.http import Client
@@ -13,6 +15,16 @@ from ha.system.engine import Engine, Launch
 
 if TYPE_CHECKING:
     from ha.cluster.plan import Plan
+
+
+class MemberSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """The flags in which members differ. They stay when other members come and go, so that nothing restarts."""
+
+    initial_cluster: tuple[str, ...]
+    initial_cluster_state: Literal["new", "existing"] = "new"
+    force_new_cluster: bool = False
+    binary: str | None = None
+    """None: that of the topology."""
 
 
 class Store(Engine["Plan"]):
@@ -25,7 +37,7 @@ class Store(Engine["Plan"]):
         is_hardened = plan.topology.is_hardened or etcd.engine != "pysyncobj"  # stock PySyncObj has one behaviour
         config = member.Config(
             **_common(plan, node),
-            client_urls={name: str(address) for name, address in plan.members.items()},
+            client_urls=_initial_cluster(plan, node, ETCD_CLIENT),
             engine=etcd.engine,
             reads=etcd.reads,
             snapshot_every=etcd.snapshot_count,
@@ -49,9 +61,9 @@ class RealEtcd(Store):
         assert etcd.binary is not None, "the executable is located before the cluster is planned"
         config = real_etcd.Config(
             **_common(plan, node),
-            binary=etcd.binary,
-            client_url=str(plan.members[node]),
-            metrics_url=None if plan.topology.is_hardened else str(plan.members[node]._replace(port=ETCD_METRICS)),
+            binary=plan.member_settings[node].binary or etcd.binary,
+            client_url=f"{plan.addresses[node]}:{ETCD_CLIENT}",
+            metrics_url=None if plan.topology.is_hardened else f"{plan.addresses[node]}:{ETCD_METRICS}",
             listen_peer=None if behind_relay is None else str(behind_relay),
             snapshot_count=etcd.snapshot_count,
             disk_faults=plan.disk_faults,
@@ -67,10 +79,18 @@ class RealEtcd(Store):
         return await exact_status(client, status, timeout_s=timeout_s)
 
 
+def _initial_cluster(plan: Plan, node: str, port: int) -> dict[str, str]:
+    return {name: f"{plan.addresses[name]}:{port}" for name in plan.member_settings[node].initial_cluster}
+
+
 def _common(plan: Plan, node: str) -> dict[str, Any]:
+    settings = plan.member_settings[node]
     return {
         "name": node,
-        "members": {name: str(address._replace(port=ETCD_PEER)) for name, address in plan.members.items()},
+        "members": _initial_cluster(plan, node, ETCD_PEER),
+        "initial_cluster_state": settings.initial_cluster_state,
+        "force_new_cluster": settings.force_new_cluster,
+        "strict_reconfig_check": plan.topology.etcd.strict_reconfig_check,
         "cluster_token": plan.cluster_token,
         "tls": plan.certificates.of(node, "etcd"),
         "heartbeat_s": plan.topology.timings.etcd_heartbeat,

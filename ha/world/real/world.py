@@ -38,6 +38,7 @@ from ha.world import (
     Authority,
     Credentials,
     Delay,
+    Disk,
     Disturbance,
     Evidence,
     Holds,
@@ -104,6 +105,9 @@ class RealWorld:
     def disk_path(self, node: str, process: str) -> Path:
         """Return the directory that holds the disk of a process."""
         return self._directory / "disks" / node / process
+
+    def disk(self, node: str, process: str) -> Disk:
+        return RealDisk(self.disk_path(node, process))
 
     def authority(self, name: str) -> Authority:
         """Raises OSError."""

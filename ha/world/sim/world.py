@@ -28,6 +28,7 @@ from ha.world import (
     SIGNALS,
     Authority,
     Credentials,
+    Disk,
     Disturbance,
     Evidence,
     Holds,
@@ -160,6 +161,9 @@ class SimWorld:
             disk.kill_user = partial(self._kill_if_running, node, process)
             self._disks[node, process] = disk
         return self._disks[node, process]
+
+    def disk(self, node: str, process: str) -> Disk:
+        return self.device(node, process).mount()
 
     def _kill_if_running(self, node: str, process: str) -> None:
         if (node, process) in self._processes:

@@ -28,7 +28,7 @@ class Leaders(View):
     """A view whose leaders are given."""
 
     def __init__(self, planned: Plan) -> None:
-        self._plan, self.voters = planned, planned.members
+        self._first_plan, self._cluster = planned, None
         self.etcd: str | None = "control-plane-2"
         self.leases = {
             "kube-scheduler": "control-plane-3",

@@ -1,0 +1,217 @@
+"""Applies a changed plan to the nodes of a running cluster.
+
+A kubelet reads the manifests of its static pods from its configuration. So a change stops the kubelet, stops the
+components whose manifests differ, and starts the kubelet again. All other containers keep running, and the new kubelet
+adopts them. The result is that of kubeadm rewriting a manifest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
+
+import msgspec
+import trio
+
+from ha.cluster.membership import MemberQueries, members_change, with_members
+from ha.cluster.plan import KUBELET, Plan
+from ha.concurrency import gather
+from ha.etcd.api import Member
+from ha.history import MembersChange
+from ha.history.result import NodeRecord
+from ha.node import kubelet
+from ha.spec.timings import grace_period_s
+from ha.system import NodePlan, Supervisor
+from ha.world import Address, Disk, Holds, Host, World
+
+_MEMBERS_POLL_S = 0.5
+
+
+class ChangingCluster(Supervisor):
+    """Supervises the nodes of a plan that may change. `nodes` also has those that were removed."""
+
+    def __init__(self, world: World, plan: Plan, *, backoff_max_s: float) -> None:
+        self._nodes = dict(plan.nodes)
+        backoff_s = plan.topology.timings.container_backoff
+        super().__init__(world, self._nodes, backoff_s=backoff_s, backoff_max_s=backoff_max_s)
+        self.plan = plan
+        self.members: Mapping[str, Member] = {}
+        """The last member list that was observed, by name. Empty before the first, and if the plan cannot change."""
+        self.members_lock = trio.Lock()
+        """A step holds it while the store and the plan disagree. Meanwhile the plan adopts no observed list."""
+        self._followers: list[Callable[[], None]] = []
+        self._components = {name: node.components for name, node in plan.nodes.items()}
+        """All that each node ever had."""
+        self._applying = trio.Lock()
+        self._stopped_pids: set[tuple[str, int]] = set()
+
+    def records(self) -> list[NodeRecord]:
+        return [msgspec.structs.replace(one, components=self._components[one.name]) for one in super().records()]
+
+    def is_gone(self, node: str) -> bool:
+        """Report whether a node will not run without a step: it is lost, or was added and never started."""
+        return node in self.lost or (node in self._off and not self.is_held(node, None) and self.plan.is_changeable)
+
+    def surviving_plan(self) -> Plan:
+        """Return the plan without the members and API servers of the nodes that are off."""
+        return msgspec.structs.replace(
+            self.plan,
+            members={node: address for node, address in self.plan.members.items() if self.is_on(node)},
+            api_servers={node: address for node, address in self.plan.api_servers.items() if self.is_on(node)},
+        )
+
+    def was_stopped(self, node: str, pid: int) -> bool:
+        """Report whether a change or `stopped` ended this process."""
+        return (node, pid) in self._stopped_pids
+
+    def disk(self, node: str, process: str) -> Disk:
+        """Return the disk of a component. Write to it only while the component is `stopped`."""
+        return self.world.disk(node, process)
+
+    async def reconfigure(self, plan: Plan) -> list[str]:
+        """Follow another plan, whose `nodes` are derived again. Returns the restarted ``node/component``.
+
+        On nodes that are on, the components whose configuration changed have exited when it returns, and their kubelet
+        is starting. A node that is off gets its configuration when it boots. A new node is off.
+        """
+        self.plan = plan.with_nodes()
+        for name, node in self.plan.nodes.items():
+            known = self._components.get(name, [])
+            self._components[name] = [*(one for one in node.components if one not in known), *known]
+            if name not in self._nodes:
+                self._add_node(node)
+        self._notify()
+        async with self._applying:
+            return [name for names in await gather(self._apply, list(self.plan.nodes)) for name in names]
+
+    def _add_node(self, node: NodePlan) -> None:
+        self._nodes[node.name] = node
+        self._off.add(node.name)
+        self._holds[node.name] = Holds()
+
+    async def _apply(self, name: str) -> list[str]:
+        old, new = self._nodes[name], self.plan.nodes.get(name)
+        if new is None or new == old:
+            return []
+        self._nodes[name] = new
+        if not self.is_on(name):
+            return []
+        changed = _changed_components(old, new)
+        async with self.stopped([name], old.process):
+            await gather(lambda component: self._stop(name, component), changed)
+        return [f"{name}/{component}" for component in changed or [old.process]]
+
+    @asynccontextmanager
+    async def stopped(self, nodes: Collection[str], component: str) -> AsyncIterator[None]:
+        """Keep a component of these nodes down during the body. Its exits are no crashes."""
+        held = []
+        try:
+            for node in nodes:
+                held.append(node)
+                await self.hold("down", node, component)
+            await gather(lambda node: self._stop(node, component), nodes)
+            yield
+        finally:
+            with trio.CancelScope(shield=True):
+                for node in held:
+                    await self.release("down", node, component)
+
+    async def _stop(self, node: str, component: str | None) -> None:
+        self._stopped_pids |= {(node, pid) for pid in (await self._pids(node, component)).values()}
+        with suppress(LookupError):  # it does not run
+            await self.shut_down(node, process=component, grace_s=grace_period_s(self.plan.topology.timings))
+
+    async def switch_off(self, node: str) -> None:
+        """Shut a node down. Its exits are no crashes."""
+        await self._stop(node, None)
+
+    # --- members
+
+    async def adopt(self, members: Mapping[str, Member], plan: Plan | None = None) -> list[str]:
+        """Follow an observed member list. `plan`: `with_members`, and further changes. See `reconfigure`."""
+        self.members = members
+        return await self.reconfigure(plan or with_members(self.plan, members))
+
+    async def refresh_members(self, host: Host) -> None:
+        """Follow the member list that the store reports now, if it has a leader."""
+        async with aclosing(MemberQueries(host)) as queries:
+            await self._refresh(queries)
+
+    async def _refresh(self, queries: MemberQueries) -> None:
+        if not self.plan.is_changeable or self.members_lock.locked():
+            return
+        before = self.members
+        members = await queries.agreed(self.plan, [node for node in self.plan.member_settings if self.is_on(node)])
+        is_current = self.members is before and not self.members_lock.locked()
+        if members is not None and members != before and is_current:
+            with trio.CancelScope(shield=True):  # a half-applied plan would never be completed
+                await self.adopt(members)
+
+    async def follow_members(
+        self, host: Host, emit: Callable[[MembersChange], None], now_s: Callable[[], float]
+    ) -> None:
+        """Follow the member list until cancelled, and emit every change."""
+        last: tuple[Sequence[str], Sequence[str]] = [], []
+
+        def report() -> None:
+            nonlocal last
+            change = members_change(self.members, now_s())
+            if (change.voters, change.learners) != last:
+                last = change.voters, change.learners
+                emit(change)
+
+        report()
+        with self.following(report):
+            async with aclosing(MemberQueries(host)) as queries:
+                while True:
+                    await self._refresh(queries)
+                    await trio.sleep(_MEMBERS_POLL_S)
+
+    @contextmanager
+    def following(self, on_change: Callable[[], None]) -> Iterator[None]:
+        """During the body, call a function whenever `plan` or `members` has changed."""
+        self._followers.append(on_change)
+        try:
+            yield
+        finally:
+            self._followers.remove(on_change)
+
+    def _notify(self) -> None:
+        for on_change in self._followers:
+            on_change()
+
+
+class ServingMembers(Mapping[str, Address]):
+    """The client addresses of the voters that are not gone, at any time. If all are gone: of all voters."""
+
+    def __init__(self, cluster: ChangingCluster) -> None:
+        self._cluster = cluster
+
+    def _nodes(self) -> list[str]:
+        voters = self._cluster.plan.voters
+        return [node for node in voters if not self._cluster.is_gone(node)] or voters
+
+    def __getitem__(self, node: str) -> Address:
+        if node not in self._nodes():
+            raise KeyError(node)
+        return self._cluster.plan.members[node]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._nodes())
+
+    def __len__(self) -> int:
+        return len(self._nodes())
+
+
+def _changed_components(old: NodePlan, new: NodePlan) -> list[str]:
+    """Return the processes that a kubelet has started, and whose configuration differs or is gone."""
+    before, after = _manifests(old), _manifests(new)
+    return [name for name, manifest in before.items() if after.get(name) != manifest]
+
+
+def _manifests(node: NodePlan) -> dict[str, object]:
+    if node.program != KUBELET:
+        return {}
+    config = msgspec.json.decode(node.config, type=kubelet.Config)
+    daemons = {daemon.process: daemon for daemon in config.daemons.values()}
+    return {**{pod["metadata"]["name"]: pod for pod in config.static_pods}, **daemons}

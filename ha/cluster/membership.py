@@ -1,0 +1,137 @@
+"""The members of a running store: what it reports, and the plan that follows from it.
+
+The store is the authority. A user may change it with etcdctl at any time, so the plan adopts the observed list. Only
+the list of a leader counts, and only while a majority of the voters on that list follows it. A deposed leader or a
+removed member may still serve an old list.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import aclosing
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
+
+from msgspec.structs import replace
+
+from ha.cluster.engines.control_plane import default_etcd_servers
+from ha.cluster.engines.store import MemberSettings
+from ha.cluster.ports import API_SERVER, ETCD_CLIENT
+from ha.cluster.view import MemberStatus, fetch, member_status
+from ha.concurrency import gather
+from ha.etcd.api import Member
+from ha.etcd.responses import MembersResponse, decode_response
+from ha.history import MembersChange
+from ha.http import Client
+from ha.world import Address, Host
+
+if TYPE_CHECKING:
+    from ha.cluster.plan import Plan
+
+_TIMEOUT_S = 1.0
+
+
+class MemberQueries:
+    """Queries the member list. It keeps its connections, because TLS handshakes are expensive."""
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._clients: dict[str, Client] = {}
+
+    async def aclose(self) -> None:
+        for client in self._clients.values():
+            await client.aclose()
+
+    async def agreed(self, plan: Plan, nodes: Collection[str]) -> dict[str, Member] | None:
+        """Return the members by name, as the leader among `nodes` lists them. None: no leader has a majority."""
+        statuses = await gather(lambda node: member_status(self._client(plan, node), timeout_s=_TIMEOUT_S), nodes)
+        known = {node: status for node, status in zip(nodes, statuses, strict=True) if status is not None}
+        for node in sorted(known, key=lambda node: -known[node].term):
+            if known[node].member_id == known[node].leader_id:
+                members = await self.listed_by(plan, node)
+                if members and _has_majority(known[node].member_id, members.values(), known.values()):
+                    return members
+        return None
+
+    async def listed_by(self, plan: Plan, node: str) -> dict[str, Member] | None:
+        """Return the members by name, as one member lists them. None: it did not respond."""
+        body = await fetch(
+            self._client(plan, node), "POST", "/v3/cluster/member/list", body=b"{}", timeout_s=_TIMEOUT_S
+        )
+        return None if body is None else by_name(plan, decode_response(MembersResponse, body).members)
+
+    def _client(self, plan: Plan, node: str) -> Client:
+        if node not in self._clients:
+            self._clients[node] = Client(self._host.net, Address(plan.addresses[node], ETCD_CLIENT))
+        return self._clients[node]
+
+
+async def status_of(host: Host, plan: Plan, node: str) -> MemberStatus | None:
+    """Query the status of the member on a node. None: it did not respond."""
+    async with aclosing(Client(host.net, Address(plan.addresses[node], ETCD_CLIENT))) as client:
+        return await member_status(client, timeout_s=_TIMEOUT_S)
+
+
+def _has_majority(leader_id: str, members: Collection[Member], statuses: Collection[MemberStatus]) -> bool:
+    voters = {str(member.id) for member in members if not member.is_learner}
+    return len(voters & {status.member_id for status in statuses if status.leader_id == leader_id}) > len(voters) / 2
+
+
+def by_name(plan: Plan, members: Sequence[Member]) -> dict[str, Member]:
+    """Name each member after the machine in its peer URL. A member elsewhere is named after its id, as by etcdctl."""
+    roles = plan.roles | plan.spares
+    nodes = {plan.addresses[node]: node for node, role in roles.items() if role in ("etcd", "control-plane")}
+    named: dict[str, Member] = {}
+    for member in sorted(members, key=lambda member: not member.name):  # a machine is that of its started member
+        node = next((nodes[host] for url in member.peer_urls if (host := urlsplit(url).hostname) in nodes), None)
+        named[f"{member.id:x}" if node is None or node in named else node] = member
+    return named
+
+
+def members_change(members: Mapping[str, Member], at_s: float) -> MembersChange:
+    learners = sorted(name for name, member in members.items() if member.is_learner)
+    return MembersChange(at_s=at_s, voters=sorted(members.keys() - learners), learners=learners)
+
+
+def with_machine(plan: Plan, node: str) -> Plan:
+    """Return the plan in which a spare machine is in use."""
+    if node not in plan.spares:
+        return plan
+    role = plan.spares[node]
+    api_server = {node: Address(plan.addresses[node], API_SERVER)} if role == "control-plane" else {}
+    spares = {name: role for name, role in plan.spares.items() if name != node}
+    return replace(plan, roles=plan.roles | {node: role}, spares=spares, api_servers=plan.api_servers | api_server)
+
+
+def with_members(plan: Plan, members: Mapping[str, Member]) -> Plan:
+    """Return the plan with these members. An added member joins with an empty disk, and others keep their settings."""
+    nodes = [node for node in plan.addresses if node in members]
+    settings = dict(plan.member_settings)
+    for node in nodes:
+        if node not in plan.members:
+            plan = with_machine(plan, node)
+            settings[node] = MemberSettings(initial_cluster=tuple(nodes), initial_cluster_state="existing")
+    return replace(
+        plan,
+        members={node: Address(plan.addresses[node], ETCD_CLIENT) for node in nodes},
+        learners=tuple(node for node in nodes if members[node].is_learner),
+        member_settings=settings,
+    )
+
+
+def with_settings(plan: Plan, node: str, **changes: object) -> Plan:
+    """Return the plan with other `MemberSettings` for one node."""
+    return replace(plan, member_settings=plan.member_settings | {node: replace(plan.member_settings[node], **changes)})
+
+
+def with_current_etcd_servers(plan: Plan, *, only_stranded: bool = False) -> Plan:
+    """Return the plan in which the API servers use the current voters.
+
+    `only_stranded`: change only the API servers that have no voter left. A change restarts an API server.
+    """
+    servers = {
+        node: used if only_stranded and set(used) & set(plan.voters) else default_etcd_servers(plan, node)
+        for node in plan.api_servers
+        for used in [plan.etcd_servers.get(node, ())]
+    }
+    return replace(plan, etcd_servers=servers)

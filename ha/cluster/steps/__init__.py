@@ -1,0 +1,14 @@
+"""The steps that only Kubernetes has. Each returns its evidence when it has observed its effect."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from typing import TYPE_CHECKING
+
+from ha.system import StepCall
+from ha.world import Evidence
+
+if TYPE_CHECKING:
+    from ha.cluster.cluster import Cluster
+
+STEPS: Mapping[str, Callable[[Cluster, StepCall], Awaitable[Evidence]]] = {}
