@@ -21,6 +21,7 @@ from rich.segment import Segment
 
 from ha.cli.escaping import escape, unescaped
 from ha.history.result import Run
+from ha.report.repair import steps_of
 from ha.report.terminal import details, summary
 
 _MIN_COLUMNS = 80
@@ -77,7 +78,7 @@ def show(renderable: RenderableType, *, wrap: bool = True) -> None:
 def show_summary(run: Run, *, verbose: bool) -> None:
     """Print a run: the verdict last, every check before it if `verbose`."""
     if verbose:
-        show(details(run.result))
+        show(details(run.result, steps_of(run.events)))
     show(summary(run), wrap=False)
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Mapping
+from typing import Any
 
 import msgspec
 from rich.text import Text
@@ -15,12 +17,14 @@ from ha.spec import Benchmark, Experiment, Topology
 from ha.spec.catalogue import catalogue, kind_in
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.load import load
+from ha.spec.steps import STEP_KINDS
 
 _KINDS = {"topologies": "topology", "systems": "system", "experiments": "experiment", "benchmarks": "benchmark"}
+_TABLES: dict[str, Mapping[Any, Any]] = {"faults": FAULT_KINDS, "steps": STEP_KINDS}
 
 
 class Item(msgspec.Struct, frozen=True):
-    """One file of the catalogue or one fault."""
+    """One file of the catalogue, one fault or one step."""
 
     name: str
     description: str
@@ -28,8 +32,8 @@ class Item(msgspec.Struct, frozen=True):
 
 def list_catalogue(arguments: argparse.Namespace) -> int:
     """Print the names with one line of description each."""
-    chosen = [*_KINDS, "faults"] if arguments.kind is None else [arguments.kind]
-    kinds = {name: _files(_KINDS[name]) if name in _KINDS else _faults() for name in chosen}
+    chosen = [*_KINDS, *_TABLES] if arguments.kind is None else [arguments.kind]
+    kinds = {name: _files(_KINDS[name]) if name in _KINDS else _rows(name) for name in chosen}
     if arguments.json:
         show_json(kinds)
         return errors.OK
@@ -63,5 +67,5 @@ def _description(spec: object) -> str:
     return first_sentence.removesuffix(".")
 
 
-def _faults() -> list[Item]:
-    return [Item(name, fault.summary) for name, fault in FAULT_KINDS.items()]
+def _rows(table: str) -> list[Item]:
+    return [Item(name, kind.summary) for name, kind in _TABLES[table].items()]

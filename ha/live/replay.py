@@ -22,10 +22,11 @@ from ha.live.availability import Group
 from ha.live.observations import Observations
 from ha.live.story import Entry, describe_degradation, describe_outages
 from ha.report.finding import finding
-from ha.report.lanes import Lane, Span, lane_groups, span_of
+from ha.report.lanes import Lane, Span, span_of
 from ha.report.markup import Markup, asset, el, footer, script_safe
 from ha.report.markup import page as document
 from ha.report.observed import events_of
+from ha.report.run_lanes import lane_groups
 from ha.report.text import GROUPS, VERDICTS, capitalized, load_balancer, operations, seconds
 from ha.report.timeline import draw_group, draw_lane
 from ha.spec import Scenario

@@ -109,8 +109,8 @@ def _are_simultaneous(a: FaultRecord, b: FaultRecord) -> bool:
     return second.start_s + _MOMENT_S < first.end_s or second.start_s - first.start_s < _MOMENT_S
 
 
-def _kind(fault: FaultRecord) -> tuple[str, set[str]]:
-    return fault.fault, {process.rpartition("/")[2] for process in fault.processes}
+def _kind(fault: FaultRecord) -> tuple[str, bool, set[str]]:
+    return fault.fault, fault.is_permanent, {process.rpartition("/")[2] for process in fault.processes}
 
 
 def _clause(run: Run, faults: Sequence[FaultRecord]) -> str:
@@ -129,7 +129,7 @@ def _clause(run: Run, faults: Sequence[FaultRecord]) -> str:
     if first.fault == "wipe-disk":
         return f"{subject} lost {'their' if len(hit) > 1 else 'its'} data"
     towards = " towards the clients" if f", from {CLIENTS}" in first.target else ""
-    return f"{subject} {verb} {victim_state(first.fault)}{towards}"
+    return f"{subject} {verb} {victim_state(first.fault)}{towards}{' for good' if first.is_permanent else ''}"
 
 
 def _system_subject(run: Run, hit: Collection[str], fault: FaultRecord) -> str:

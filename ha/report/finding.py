@@ -16,7 +16,7 @@ from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, split_by_group
 from ha.history import BackendChange, ComponentExit, LeaderClaim, MemberSample, NodeCondition, NodeReady, Operation
 from ha.history.result import DegradedWindow, FaultRecord, Result, Run, Window
-from ha.report import text
+from ha.report import repair, text
 from ha.report.fault_text import describe
 from ha.spec import Checker
 
@@ -26,6 +26,8 @@ _LONG_OUTAGE_S = 1.0
 _SERVED_SHARE = 0.9
 """An operation group counts as available during an outage if this share of its requests succeeds."""
 _INCIDENTS_EXAMINED = 20
+_HALTING_STEPS = ("stop", "restart", "add-control-plane", "remove-control-plane")
+"""A Node is expected to be NotReady during these."""
 
 
 class _Incident(NamedTuple):
@@ -56,13 +58,18 @@ def finding(run: Run, incidents: _Incidents | None = None) -> str:
     expected = result.expected_conviction
     if result.verdict == "inconclusive":
         return result.reason.strip().removesuffix(".")
+    step, kind = repair.failed_step(run), "bug" if result.repair is None else "damage"
+    if step is not None and result.verdict == "fail" and not set(result.convicted_by).difference(_LIMITS):
+        return text.capitalized(f"{repair.step_name(step)} {repair.step_outcome(step)}")
     if expected is not None:
-        if result.verdict == "pass":
-            return f"Bug confirmed: {_violation(result, expected)}"
-        return f"Expected bug not found in {text.suspect(result)}"
+        confirmed = f"{kind.title()} confirmed: {_violation(result, expected)}"
+        return confirmed if result.verdict == "pass" else f"Expected {kind} not found in {text.suspect(result)}"
     if result.verdict == "fail":
         return text.capitalized(_failure(run))
-    return text.capitalized(_cost(run, _incidents(run) if incidents is None else incidents))
+    incidents = _incidents(run) if incidents is None else incidents
+    if result.repair is not None:
+        return text.capitalized(_cost_of_steps(run, incidents))
+    return "; ".join(filter(None, (text.capitalized(_cost(run, incidents)), repair.stays_down(result))))
 
 
 def partial_outage(run: Run) -> list[str]:
@@ -100,7 +107,8 @@ def findings(run: Run) -> tuple[str, list[str]]:
     """Return the finding, and a clause for the worst outage that no fault explains unless the finding states it."""
     incidents = _incidents(run)
     headline, worst = finding(run, incidents), next((one for one, faults in incidents if not faults), None)
-    clause = "" if worst is None or not run.result.faults else _unexplained(run, worst)
+    has_cause = run.result.faults or run.result.repair
+    clause = "" if worst is None or not has_cause else _unexplained(run, worst)
     return headline, [clause] if clause and text.capitalized(clause) != headline else []
 
 
@@ -109,6 +117,7 @@ def lost_nodes(run: Run) -> list[str]:
     result = run.result
     since_s = min((fault.injected_s for fault in result.faults), default=inf)
     hit = {node for fault in result.faults for node in hit_nodes(fault, "kubelet", result.nodes)}
+    hit |= {node for step in repair.steps_of(run.events) if step.step in _HALTING_STEPS for node in step.nodes}
     lost_s: dict[str, float] = {}
     for event in run.events:
         if (
@@ -196,6 +205,23 @@ def _cost(run: Run, incidents: _Incidents) -> str:
     return f"No outage{limit} while {describe(run, faults)}"
 
 
+def _cost_of_steps(run: Run, incidents: _Incidents) -> str:
+    """How long the steps took, what the clients noticed, which writes are gone, and what stays down."""
+    result, loss = run.result, repair.loss_of(run.result)
+    refused = [repair.step_name(step) for step in repair.steps_of(run.events) if step.outcome == "refused"]
+    found = [incident for incident, _ in incidents]
+    worst = next((one for one in found if one.group == "write"), found[0] if found else None)
+    is_measured = any(not one.unobserved for one in result.unavailability.values())
+    clauses = [
+        repair.duration(run),
+        f"{text.enumeration(refused, 'and')} {'were' if refused[1:] else 'was'} refused" if refused else "",
+        str(worst) if worst else "no outage" if is_measured else "",
+        repair.gone(loss) if loss else "no write is lost" if result.checks.lost_writes == 0 else "",
+        repair.stays_down(result),
+    ]
+    return "; ".join(filter(None, clauses))
+
+
 def _incidents(run: Run) -> _Incidents:
     """Return the worst outages and degradations, each with its causes. Of equal ones, writes come first."""
     found = [
@@ -214,6 +240,9 @@ def _incidents(run: Run) -> _Incidents:
 
 def _unexplained(run: Run, incident: _Incident) -> str:
     """``writes stopped for 648 ms, 1.25 s after the fault began, during an etcd election``."""
+    for step in repair.steps_of(run.events):
+        if step.step != "wait" and step.at_s - FLOOR_S <= incident.window.start_s <= step.at_s + step.took_s + FLOOR_S:
+            return f"{incident}, during {repair.step_name(step)}"
     start_s, article = incident.window.start_s, "the" if len(run.result.faults) == 1 else "a"
     spans = [in_force(fault) for fault in run.result.faults if fault.nodes]
     moments = [(span.start_s, "began") for span in spans] + [(span.end_s, "ended") for span in spans]

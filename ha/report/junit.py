@@ -1,4 +1,4 @@
-"""``junit.xml``: one test case per check and per fault, for CI systems.
+"""``junit.xml``: one test case per check, fault and step, for CI systems.
 
 A failed check is a failure. A check that could not be measured is an error, and so is a fault without evidence: a run
 that proves nothing must not look green. Where the experiment expects a violation, that case decides, and failures of
@@ -13,7 +13,9 @@ from xml.etree import ElementTree as ET
 
 import msgspec
 
+from ha.history import StepEvent
 from ha.history.result import FaultRecord, Result, Run
+from ha.report import repair
 from ha.report.text import expected_violation, fault_title, safety
 
 _NOT_XML = re.compile(r"[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
@@ -25,12 +27,14 @@ class _Case(msgspec.Struct, frozen=True):
     failure: str = ""
     error: str = ""
     skipped: str = ""
+    took_s: float = 0.0
+    output: str = ""
 
 
 def render(run: Run) -> bytes:
     """The document, UTF-8."""
     result = run.result
-    cases = list(_cases(result))
+    cases = [*_cases(result), *map(_step_case, repair.steps_of(run.events))]
     totals = {
         "tests": str(len(cases)),
         "failures": str(sum(bool(case.failure) for case in cases)),
@@ -67,6 +71,12 @@ def _properties(suite: ET.Element, result: Result) -> None:
         values["trace_digest"] = result.trace_digest
     if result.wall_s is not None:
         values["wall_s"] = f"{result.wall_s:.3f}"
+    if result.repair is not None and result.repair.steps_s is not None:
+        values["steps_s"] = f"{result.repair.steps_s:.3f}"
+    if (loss := repair.loss_of(result)) is not None:
+        values["discarded_writes"] = str(loss.writes)
+    if result.down:
+        values["down"] = " ".join(result.down)
     parent = ET.SubElement(suite, "properties")
     for key, value in values.items():
         ET.SubElement(parent, "property", {"name": key, "value": _clean(value)})
@@ -105,14 +115,29 @@ def _fault_case(fault: FaultRecord) -> _Case:
     return _Case("faults", name, error="" if fault.attested else fault.error or "no evidence that it took effect")
 
 
+def _step_case(step: StepEvent) -> _Case:
+    problem, is_interrupted = "" if step.is_done else repair.step_outcome(step), step.outcome == "interrupted"
+    evidence = [f"{subject}: {seen}" for subject, seen in repair.step_evidence(step.evidence)]
+    return _Case(
+        "steps",
+        f"step {step.index + 1}: {repair.step_title(step)}",
+        failure="" if is_interrupted else problem,
+        error=problem if is_interrupted else "",
+        took_s=step.took_s,
+        output="\n".join([*evidence, step.output]).strip(),
+    )
+
+
 def _element(suite: ET.Element, case: _Case, result: Result) -> None:
     group = _clean(f"{result.topology}.{result.experiment}.{case.group}")
-    attributes = {"classname": group, "name": _clean(case.name), "time": "0"}
+    attributes = {"classname": group, "name": _clean(case.name), "time": f"{round(case.took_s, 3):g}"}
     element = ET.SubElement(suite, "testcase", attributes)
     for tag, text in (("failure", case.failure), ("error", case.error), ("skipped", case.skipped)):
         if text:
             child = ET.SubElement(element, tag, {"message": _clean(text.splitlines()[0])})
             child.text = _clean(text)
+    if case.output:
+        ET.SubElement(element, "system-out").text = _clean(case.output)
 
 
 def _clean(text: str) -> str:

@@ -12,46 +12,44 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
+from functools import partial
 from math import inf
 from typing import Literal, NamedTuple, TypeAlias
 
 import msgspec
 
-from ha.check.availability import PAUSE_S
-from ha.check.causes import measured_operations
 from ha.check.pods import SHORT_LIVED
 from ha.check.recovery import blind_windows
-from ha.check.series import availability_series
-from ha.check.summary import due_s, split_by_group
 from ha.history import (
     BackendChange,
     Event,
     LeaderClaim,
     LeaseChange,
     MemberSample,
+    MembersChange,
     NodeCondition,
-    Operation,
     PhaseEvent,
     PodChange,
     ReadyChange,
+    StepEvent,
 )
 from ha.history.result import DegradedWindow, FaultRecord, Run, Window
+from ha.report import membership
 from ha.report.leadership import NodeStatus, claims_text, leaders_by_role, role_of, statuses
 from ha.report.observed import (
     LOAD_BALANCER,
-    events_of,
     halted_windows,
     halting_faults,
     hit_until_s,
     merged,
 )
-from ha.report.text import GROUPS, degradation, degraded_share, fault_title, in_force_until_s, seconds
+from ha.report.text import degradation, degraded_share, fault_title, in_force_until_s, seconds
 
-State: TypeAlias = Literal["good", "leads", "part", "bad", "held", "fault", "unknown"]
+State: TypeAlias = Literal["good", "leads", "part", "bad", "held", "fault", "step", "absent", "unknown"]
 """good: healthy · leads: a leader · part: degraded · bad: down · held: holder of a Lease ·
-fault: a fault in force · unknown: not observed."""
+fault: a fault in force · step: a step is running · absent: not part of the cluster · unknown: not observed."""
 
 _BUCKETS_S = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0, 3600.0)
 _HOLDER_SUFFIX = re.compile(r"_[0-9a-f-]+$")
@@ -151,21 +149,11 @@ def span_of(run: Run) -> Span:
     ends_s = [op.completed_s or op.invoked_s for op in run.operations]
     ends_s += [event.at_s for event in run.events if not isinstance(event, PhaseEvent)]
     ends_s += [begun_s[phase] for phase in ("check", "down") if phase in begun_s]
+    ends_s += [event.at_s + event.took_s for event in run.events if isinstance(event, StepEvent)]
     end_s = max(ends_s, default=run.result.duration_s)
     zero_s = min((fault.injected_s for fault in run.result.faults), default=start_s)
     start_s = min(start_s, zero_s)
     return Span(start_s, max(end_s, start_s + 0.1), zero_s)
-
-
-def lane_groups(run: Run) -> list[LaneGroup]:
-    """Every group that has rows, in the order of a failover."""
-    span = span_of(run)
-    groups = [
-        LaneGroup("Faults", fault_lanes(run.result.faults, span)),
-        LaneGroup("Clients", _clients(run, span), folds=False),
-        *component_lanes(events_of(run), span, run.result.faults),
-    ]
-    return [group for group in groups if group.lanes]
 
 
 def component_lanes(events: Iterable[Event], span: Span, faults: Sequence[FaultRecord] = ()) -> list[LaneGroup]:
@@ -185,9 +173,18 @@ def component_lanes(events: Iterable[Event], span: Span, faults: Sequence[FaultR
         [*blind_windows(in_order, LOAD_BALANCER), *halted_windows(faults, LOAD_BALANCER, LOAD_BALANCER)]
     )
 
+    roles = partial(membership.windows, [one for one in in_order if isinstance(one, MembersChange | StepEvent)])
+
     def corrected(heading: str, name: str, lane: list[Change]) -> list[Change]:
         if heading == _MEMBERS:
-            return _halted(lane, faults, member_nodes[name], "etcd", _unreachable(0.0, name))
+            lane = _halted(
+                _learning(lane, name, roles(name)["learner"]),
+                faults,
+                member_nodes[name],
+                "etcd",
+                _unreachable(0.0, name),
+            )
+            return covered(lane, roles(name)["member"], _removed(f"{name} is no longer a member"))
         if heading == _API_SERVERS:
             return _halted(lane, faults, name, "kube-apiserver", _readiness(0.0, name, ready=False))
         if heading == _BACKENDS:
@@ -198,10 +195,31 @@ def component_lanes(events: Iterable[Event], span: Span, faults: Sequence[FaultR
                 lane = _halted(lane, faults, node, name, down)
         return covered(lane, no_api, unknown("the API could not be watched"))
 
+    def final(heading: str, name: str, lane: list[Change]) -> list[Change]:
+        absences = [] if heading == _MEMBERS else roles(name)["control-plane"]
+        return covered(corrected(heading, name, lane), absences, _removed(f"{name} has left the cluster"))
+
     return _system_lanes(in_order, span, faults) or [
-        LaneGroup(heading, _lanes({name: corrected(heading, name, lane) for name, lane in lanes.items()}, span))
+        LaneGroup(heading, _lanes({name: final(heading, name, lane) for name, lane in lanes.items()}, span))
         for heading, lanes in changes.items()
     ]
+
+
+def _learning(changes: Sequence[Change], member: str, windows: Sequence[Window]) -> list[Change]:
+    """Show a member as a learner whenever it follows a leader during one of the windows."""
+    times_s = [change.at_s for change in changes]
+    edges_s = {at_s for window in windows for at_s in (window.start_s, window.end_s) if times_s[0] < at_s < inf}
+    again = [changes[bisect_right(times_s, at_s) - 1]._replace(at_s=at_s) for at_s in edges_s.difference(times_s)]
+    return [
+        Change(one.at_s, "part", "learner", f"{member} is a learner, without a vote")
+        if one.state == "good" and any(window.start_s <= one.at_s < window.end_s for window in windows)
+        else one
+        for one in sorted([*changes, *again], key=lambda change: change.at_s)
+    ]
+
+
+def _removed(title: str) -> Change:
+    return Change(0.0, "absent", membership.REMOVED, title)
 
 
 def _system_lanes(events: Sequence[Event], span: Span, faults: Sequence[FaultRecord]) -> list[LaneGroup]:
@@ -292,7 +310,7 @@ def fault_lanes(faults: Sequence[FaultRecord], span: Span) -> list[Lane]:
             start_s=fault.injected_s,
             end_s=end_s,
             state="fault",
-            label=", ".join(fault.processes or fault.nodes),
+            label=", ".join(fault.processes or fault.nodes) + (", for good" if fault.is_permanent else ""),
             title=f"{fault_title(fault)}, {span.interval(fault.injected_s, end_s)}",
         )
         free = next((one for one in lanes if one.name == name and one.segments[-1].end_s <= segment.start_s), None)
@@ -301,40 +319,6 @@ def fault_lanes(faults: Sequence[FaultRecord], span: Span) -> list[Lane]:
         else:
             lanes.append(Lane(name, [segment]))
     return lanes
-
-
-def _clients(run: Run, span: Span) -> list[Lane]:
-    """Whether the operations of each group succeeded, with every degradation and outage on top."""
-    lanes = []
-    for group, operations in split_by_group(measured_operations(run)).items():
-        if operations:
-            found, degraded = run.result.unavailability.get(group), run.result.degradation.get(group)
-            idle = merged([*(found.unobserved if found else []), *_idle_windows(operations)])
-            bars = segments(covered(_success(operations, span), idle, NO_REQUEST), span)
-            bars += [degradation_segment(group, window, span) for window in (degraded.windows if degraded else [])]
-            bars += [outage_segment(GROUPS[group], window, span) for window in (found.windows if found else [])]
-            lanes.append(Lane(GROUPS[group], bars))
-    return lanes
-
-
-def _idle_windows(operations: Sequence[Operation]) -> Iterator[Window]:
-    """Long times in which no request was due or outstanding, also before and after the measured load."""
-    busy = merged(Window(due_s(one), (one.completed_s or one.invoked_s) + PAUSE_S) for one in operations)
-    for window, next_s in zip(busy, [*(one.start_s for one in busy[1:]), inf], strict=True):
-        yield Window(window.end_s - (PAUSE_S if next_s < inf else 0.0), next_s)
-
-
-def _success(operations: Sequence[Operation], span: Span) -> list[Change]:
-    """Intervals in which all or only some operations were served, by the time of the response."""
-    width_s = bucket_s(span.end_s - span.start_s, at_most=120)
-    series = availability_series(operations, span.start_s, span.end_s, bucket_s=width_s)
-    changes: list[Change] = []
-    for at_s, ok, fail, info in zip(series.start_s, series.ok, series.fail, series.info, strict=True):
-        if fail or info:
-            changes.append(success(at_s, complete=False))
-        elif ok or changes:
-            changes.append(success(at_s, complete=True))
-    return changes
 
 
 def success(at_s: float, *, complete: bool) -> Change:
@@ -403,6 +387,11 @@ def _member_state(event: MemberSample) -> Change:
     if not event.reachable:
         return _unreachable(event.at_s, event.member)
     term = f"term {event.term}"
+    if event.alarms:
+        alarms, role = ", ".join(event.alarms), "leader, " if event.leader == event.member else ""
+        return Change(
+            event.at_s, "part", f"{role}alarm {alarms}", f"{event.member} reports the alarm {alarms} in {term}"
+        )
     if event.leader == event.member:
         return Change(event.at_s, "leads", f"leader, {term}", f"{event.member} leads {term}")
     if event.leader:

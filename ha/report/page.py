@@ -18,7 +18,7 @@ from ha.check.causes import is_crash, measured_operations
 from ha.check.series import is_refused
 from ha.check.summary import split_by_group
 from ha.history.result import Checks, Degradation, FaultRecord, Result, Run, Unavailability
-from ha.report import anomalies, text
+from ha.report import anomalies, repair_page, text
 from ha.report.charts import Chart, charts, table
 from ha.report.counterexample import picture
 from ha.report.finding import finding, partial_outage, reactions
@@ -77,6 +77,7 @@ def _body(run: Run, replay: str | None) -> Markup:
     main = el(
         "main",
         section("Timeline", _timeline_lead(result), timeline(run)),
+        repair_page.sections(run),
         section("Checks", None, _checks(result)),
         section("Recovery", _RECOVERY, _recovery(result)) if result.recoveries else None,
         section("Requests", None, _operations(run), _chart_figures(run, drawn)),
@@ -128,6 +129,7 @@ def _tiles(result: Result) -> Markup:
     """The figures that readers look for first."""
     write, read = result.operations.get("write"), result.operations.get("read")
     tiles = [
+        *repair_page.tiles(result),
         ("Longest write outage", *_outage(result.unavailability.get("write"))),
         ("Longest read outage", *_outage(result.unavailability.get("read"))),
         ("Degraded writes", *_degradation(result.degradation.get("write"))),
@@ -177,6 +179,8 @@ def _lost_writes(result: Result) -> tuple[str, str]:
     lost = result.checks.lost_writes
     if write is None or lost is None or not text.counts_lost_writes(result):
         return "—", "not checked"
+    if result.repair is not None and result.repair.loss is not None:
+        return text.count(lost), "besides the discarded ones"
     return text.count(lost), "from the set" if result.system else f"of {text.count(write.ok)} acknowledged"
 
 
@@ -395,6 +399,8 @@ def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
     undone = text.seconds(fault.undone_s) if fault.undone_s is not None else "not undone"
     if fault.undone_s is None and fault.fault in INSTANT:
         undone = "nothing to undo"
+    elif fault.undone_s is None and fault.is_permanent:
+        undone = "never: the fault is permanent"
     facts = [("injected at", text.seconds(fault.injected_s)), ("undone at", undone), ("nodes", ", ".join(fault.nodes))]
     if is_crash(fault) and fault.restarts:
         del facts[1]

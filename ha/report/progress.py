@@ -22,7 +22,8 @@ from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
-from ha.history import Event, FaultEvent, Operation, PhaseEvent
+from ha.history import Event, FaultEvent, Operation, PhaseEvent, StepBegin, StepEvent
+from ha.report.repair import step_progress
 from ha.report.text import count, fault_progress
 
 PHASES = {
@@ -112,13 +113,15 @@ class Progress(Display):
         self._outcomes[operation.outcome] += 1
 
     def event(self, event: Event) -> None:
-        """Show a phase or a fault. Other events are ignored."""
+        """Show a phase, a fault or a step. Other events are ignored."""
         if isinstance(event, PhaseEvent):
             self._end_phase()
             self._phases.append(_Phase(event.phase, self._clock()))
             self._line(PHASES.get(event.phase, event.phase))
         elif isinstance(event, FaultEvent):
             self.note(fault_progress(event))
+        elif isinstance(event, StepBegin | StepEvent):
+            self.note(step_progress(event))
 
     def note(self, text: str) -> None:
         """Add a note to the current phase."""

@@ -17,9 +17,11 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.check.causes import in_force, is_crash
+from ha.history import StepEvent
 from ha.history.result import Recovery, Result, Run, Unavailability
-from ha.report import anomalies, sites, text
+from ha.report import anomalies, repair, sites, text
 from ha.report.finding import finding, findings, lost_nodes, partial_outage, reactions
+from ha.report.lanes import Span, span_of
 from ha.report.leadership import rival_clauses
 from ha.spec import PHASES
 
@@ -34,12 +36,15 @@ _PROMISE_LINES = 3
 _FAULT_COLUMNS = 3
 """Recovery from more faults than this is shown as the worst of all."""
 _VIOLATIONS_SHOWN = 3
+_STEP_LINES_MIN = 2
+_OUTPUT_LINES = 4
 
 
 def summary(run: Run) -> Text:
     """What `ha run` prints: faults, outages, recovery, failed checks, report, and the verdict as the last line."""
     result, (headline, unexplained) = run.result, findings(run)
-    head = [*_row("fault", _wrapped(_faults(result))), *_row("clients", _wrapped(_clients(result)))]
+    faults = list(_row("fault", _wrapped(_faults(result))))
+    head = [*_left_by_steps(run), *_row("clients", _wrapped(_clients(result)))]
     head += _row("sites", _wrapped([Text(line) for line in sites.summary(run)]))
     head += _row("in outage", [Text(clause) for clause in partial_outage(run)])
     head += _row("also", _wrapped([Text(clause) for clause in (*unexplained, *lost_nodes(run), *rival_clauses(run))]))
@@ -49,12 +54,14 @@ def summary(run: Run) -> Text:
         *_row("replay", [Text(f"{_short_path(result.run_dir)}/replay.html")] if result.convicted_by else []),
         *_row("repeat", [Text(result.repeat)]),
     ]
-    room = LINES - len(head) - len(tail) - 4  # the title, two blank lines and the verdict
+    room = LINES - len(faults) - len(head) - len(tail) - 4  # the title, two blank lines and the verdict
+    steps = list(_row("steps", _step_lines(run, max(room, _STEP_LINES_MIN))))
+    room -= len(steps)
     restarts = list(_row("restarts", _wrapped([Text(clause) for clause in reactions(run)])[: max(room, 0)]))
     room -= len(restarts)
     recovery = list(_row("recovery", _recovery_lines(result)[: max(room, 0)]))
     title = Text(f"{result.experiment} on {result.topology}", style="bold")
-    return Text("\n").join([title, *head, *restarts, *recovery, *tail, Text(), verdict(run, headline)])
+    return Text("\n").join([title, *faults, *steps, *head, *restarts, *recovery, *tail, Text(), verdict(run, headline)])
 
 
 def verdict(run: Run, headline: str | None = None) -> Text:
@@ -89,11 +96,49 @@ def _faults(result: Result) -> list[Text]:
     return [Text(line) for line in lines if line]
 
 
+def _step_lines(run: Run, room: int) -> list[Text]:
+    """A line for each step, with its time on the timeline. If they do not fit, the last ones."""
+    steps = repair.steps_of(run.events)
+    if not steps:
+        return []
+    span, hidden = span_of(run), len(steps) - room + 1 if len(steps) > room else 0
+    earlier = [Text(f"{text.plural(hidden, 'earlier step')} (-v lists them)")] if hidden else []
+    return [*earlier, *(_step_line(step, span) for step in steps[hidden:])]
+
+
+def _step_line(step: StepEvent, span: Span) -> Text:
+    outcome = text.seconds(step.took_s) if step.outcome == "ok" else repair.OUTCOMES[step.outcome][1]
+    line = Text.assemble(
+        mark(repair.OUTCOMES[step.outcome][0]), f" {span.clock(step.at_s):>8}  {repair.step_title(step)}"
+    )
+    line.truncate(_TEXT_COLUMNS - len(outcome) - 1, overflow="ellipsis")
+    return line.append(f" ({outcome})", "dim")
+
+
+def _left_by_steps(run: Run) -> Iterator[Text]:
+    """The end of a failed step's output, the discarded writes, and what stays down."""
+    result, step, loss = run.result, repair.failed_step(run), repair.loss_of(run.result)
+    output = [Text(line.expandtabs()) for line in (step.output if step else "").splitlines() if line.strip()]
+    yield from _row("output", _wrapped(output[-_OUTPUT_LINES:])[-_OUTPUT_LINES:])
+    if loss is not None:
+        lines = [Text(repair.gone(loss), "yellow" if loss.writes else ""), Text(repair.which_writes(result))]
+        yield from _row("lost", _wrapped(lines))
+    down = "; ".join([*(["the cluster"] if "cluster" in result.down else []), *repair.down_components(result.down)])
+    yield from _row(
+        "down",
+        [
+            Text(line, "yellow")
+            for line in wrap(down, _TEXT_COLUMNS, max_lines=2, placeholder=" …", break_on_hyphens=False)
+        ],
+    )
+
+
 def _clients(result: Result) -> list[Text]:
     lines = []
     for group, counts in text.operations(result):
         lost = f", {text.lost_writes(result.checks.lost_writes)}" if group == "write" else ""
-        lost = lost if text.counts_lost_writes(result) else ""
+        if not text.counts_lost_writes(result) or (repair.loss_of(result) and result.checks.lost_writes == 0):
+            lost = ""  # the loss of a rollback has its own row
         unknown = f", {text.count(counts.info)} unknown" if counts.info else ""
         outage = _outage(result.unavailability.get(group))
         lines.append(Text(f"{text.count(counts.ok)} {text.GROUPS[group]} succeeded{lost}{unknown}; {outage}"))
@@ -164,8 +209,8 @@ def mark(sign: str) -> Text:
     return Text(sign, style=_SIGN_STYLES[sign])
 
 
-def details(result: Result) -> RenderableType:
-    """What `-v` adds: the claim, every check, violations, latencies, watches, recovery, faults, environment."""
+def details(result: Result, steps: Sequence[StepEvent] = ()) -> RenderableType:
+    """What `-v` adds: the claim, every check, violations, latencies, watches, recovery, faults, steps, environment."""
     parts: list[RenderableType | None] = [
         Text(result.claim.strip(), style="italic"),
         _checks(result),
@@ -174,6 +219,7 @@ def details(result: Result) -> RenderableType:
         _watches(result),
         _recovery(result),
         _fault_table(result),
+        Text("\n").join(map(step_details, steps)) if steps else None,
         _environment(result),
     ]
     return Group(*(Padding(part, (0, 0, 1, 0)) for part in parts if part is not None))
@@ -257,6 +303,14 @@ def _fault_table(result: Result) -> Table | None:
             Text(fault.error or text.evidence_summary(fault.evidence, fault.undo_evidence) or "none"),
         )
     return table
+
+
+def step_details(step: StepEvent) -> Text:
+    """A step with its outcome, its evidence and its output."""
+    lines = [f"{subject}: {seen}" for subject, seen in repair.step_evidence(step.evidence)]
+    lines += [f"| {line}" for line in step.output.splitlines()]
+    body = "".join(f"\n  {line}" for line in lines)
+    return Text.assemble(mark(repair.OUTCOMES[step.outcome][0]), f" {repair.step_progress(step)}{body}")
 
 
 def _environment(result: Result) -> Table:

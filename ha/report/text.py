@@ -294,7 +294,9 @@ def expected_violation(result: Result) -> list[Check]:
 
 
 def suspect(result: Result) -> str:
-    """The program in which an experiment may expect a bug."""
+    """The program or procedure in which an experiment may expect a bug."""
+    if result.repair is not None:
+        return "this procedure"
     return result.engine if result.system is None else result.topology
 
 
@@ -318,9 +320,10 @@ def safety(result: Result) -> list[Check]:
     linearizable = {True: "linearizable", False: "not linearizable", None: "undecided"}[found.linearizable]
     method = f" ({found.method})" if found.method else ""
     none_lost = None if found.lost_writes is None else found.lost_writes == 0
+    besides = ", except by the rollback" if result.repair and result.repair.loss else ""
     return [
         Check("The history is linearizable", linearizable + method, found.linearizable),
-        Check("No acknowledged write is lost", lost_writes(found.lost_writes), none_lost),
+        Check(f"No acknowledged write is lost{besides}", lost_writes(found.lost_writes), none_lost),
     ]
 
 
@@ -337,7 +340,8 @@ def _title(verb: str, fault: FaultRecord | FaultEvent) -> str:
     far = sorted({node for link in fault.links for node in link}.difference(fault.nodes))
     if far and far != [CLIENTS] and ", from " in fault.target:
         names += f", from {', '.join(far)}"
-    return f"{verb} {fault.target} → {names}" if names and names != fault.target else f"{verb} {fault.target}"
+    title = f"{verb} {fault.target} → {names}" if names and names != fault.target else f"{verb} {fault.target}"
+    return f"{title}, for good" if fault.is_permanent else title
 
 
 def fault_progress(event: FaultEvent) -> str:

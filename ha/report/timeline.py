@@ -12,8 +12,9 @@ from functools import lru_cache
 from math import ceil
 
 from ha.history.result import FaultRecord, Run
-from ha.report.lanes import Lane, LaneGroup, Segment, Span, State, bucket_s, lane_groups, span_of
+from ha.report.lanes import Lane, LaneGroup, Segment, Span, State, bucket_s, span_of
 from ha.report.markup import Markup, el, folded, fragment
+from ha.report.run_lanes import lane_groups
 from ha.report.text import fault_title, in_force_until_s
 
 _HEIGHTS: dict[State, tuple[float, float]] = {
@@ -21,6 +22,8 @@ _HEIGHTS: dict[State, tuple[float, float]] = {
     "leads": (0, 18),
     "held": (0, 18),
     "fault": (0, 18),
+    "step": (0, 18),
+    "absent": (8.5, 1),
     "part": (2.5, 13),
     "bad": (0, 18),
     "unknown": (2.5, 13),
@@ -156,11 +159,12 @@ def _label(segment: Segment, lane: Lane, span: Span) -> Markup | None:
     needed = _LETTER * len(segment.label) + _INSET
     if visible < needed:
         longest = max((one for one in lane.segments if one.state == "bad"), key=_length_s, default=None)
-        if segment is not longest:
+        is_alone = len(lane.segments) == 1 and segment.state in ("step", "part")
+        if segment is not longest and not is_alone:
             return None
-        look = "beside"
+        look = "beside neutral" if is_alone else "beside"
         place = f"left:{_percent(right)}" if right < 0.7 else f"right:{_percent(1 - left)}"
-    if visible * _PHONE_SHARE < needed and look != "beside":
+    if visible * _PHONE_SHARE < needed and "beside" not in look:
         look += " only-wide"
     return el("span", segment.label, class_=f"seg-label l-{look}", style=place, aria_hidden="true")
 

@@ -18,6 +18,7 @@ from ha.history.result import NodeRecord, Run, SystemRecord
 from ha.report.fault_text import leader_node
 from ha.report.leadership import leaders_before
 from ha.report.markup import Markup, el, fragment
+from ha.report.membership import Membership, added_nodes, ended_s
 from ha.report.text import enumeration, load_balancer, plural
 
 _HEAD, _CHIP = 46.0, 23.0
@@ -111,14 +112,33 @@ def _by_role(nodes: Iterable[NodeRecord]) -> dict[str, list[NodeRecord]]:
 
 
 def _summary(run: Run) -> str:
-    counts = {role: len(nodes) for role, nodes in _by_role(run.result.nodes).items()}
+    added = added_nodes(run.events)
+    first = [node for node in run.result.nodes if node.name not in added]
+    counts = {role: len(nodes) for role, nodes in _by_role(first).items()}
     if (system := run.result.system) is None:
         text = _kubernetes_summary(run, counts)
     else:
         text = enumeration([plural(n, f"{role} node") for role, n in counts.items()], "and") + "."
         text += " ★ marks who claimed to lead before the first fault." if system.leader_role else ""
     hit = sorted({node for fault in run.result.faults for node in fault.nodes})
-    return text + (f" Hit by faults: {', '.join(hit)}." if hit else "")
+    changes = {"Hit by faults": hit, "Added by steps": sorted(added & _joined(run)), "Removed": sorted(_removed(run))}
+    return text + "".join(f" {what}: {', '.join(nodes)}." for what, nodes in changes.items() if nodes)
+
+
+def _at_end(run: Run) -> Membership:
+    membership = Membership(added_nodes(run.events))
+    for event in sorted(run.events, key=ended_s):
+        membership.event(event)
+    return membership
+
+
+def _joined(run: Run) -> set[str]:
+    return {node.name for node in run.result.nodes} - _at_end(run).unused
+
+
+def _removed(run: Run) -> set[str]:
+    membership = _at_end(run)
+    return membership.former_members | membership.former_control_planes
 
 
 def _kubernetes_summary(run: Run, counts: Mapping[str, int]) -> str:
@@ -381,7 +401,7 @@ def _look(run: Run, node: NodeRecord, *, leads: bool) -> NodeLook:
             )
             for name in in_order(node.components)
         ],
-        badges=_unique(fault.fault for fault in faults),
+        badges=_unique("lost" if fault.is_permanent else fault.fault for fault in faults),
         state="hit" if any(not fault.processes for fault in faults) else "",
         is_cut=any("partition" in fault.fault for fault in faults),
     )

@@ -18,9 +18,9 @@ CHECK_BUDGET = 2_000_000
 
 
 def add_list(commands: Commands) -> None:
-    parser = commands.add_parser("list", help="list topologies, systems, experiments, benchmarks and faults")
-    parser.description = "List the files of the catalogue, which every command takes by name, and the faults."
-    kinds = ("topologies", "systems", "experiments", "benchmarks", "faults")
+    parser = commands.add_parser("list", help="list topologies, systems, experiments, benchmarks, faults and steps")
+    parser.description = "List the files of the catalogue, which every command takes by name, the faults and the steps."
+    kinds = ("topologies", "systems", "experiments", "benchmarks", "faults", "steps")
     parser.add_argument("kind", nargs="?", choices=kinds, help="one kind (default: all)")
     add_json(parser)
 

@@ -4,7 +4,8 @@ from msgspec.structs import replace
 
 from ha.history import LeaseChange, MemberSample, ObserverChange, Operation, PodChange, ReadyChange
 from ha.history.result import Degradation, DegradedWindow, FaultRecord, Restart, Run, Unavailability, Window
-from ha.report.lanes import Lane, bucket_s, lane_groups, span_of
+from ha.report.lanes import Lane, bucket_s, span_of
+from ha.report.run_lanes import lane_groups
 from tests.unit.report.sample import BOOT_S, END_S, KILL_S, VICTIM, sample
 
 RUN = sample()

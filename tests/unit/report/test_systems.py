@@ -10,8 +10,8 @@ from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResul
 from ha.history.result import Checks, Result, SystemRecord, Window
 from ha.report import comparison, comparison_page, junit, page, terminal, text
 from ha.report.finding import finding
-from ha.report.lanes import lane_groups
 from ha.report.leadership import Rivalry, rivalries
+from ha.report.run_lanes import lane_groups
 from ha.spec import Scenario
 from ha.spec.system_file import default_experiment
 from tests.unit.report.compared import comparison as of_clusters

@@ -1,0 +1,125 @@
+"""Steps and repairs as text: what was done, how long it took, which writes are gone, and what stays down."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from ha.history import Event, StepBegin, StepEvent, StepOutcome
+from ha.history.result import Loss, Result, Run
+from ha.report import text
+
+OUTCOMES: dict[StepOutcome, tuple[str, str]] = {
+    "ok": ("✓", "done"),
+    "refused": ("✓", "refused, as expected"),
+    "failed": ("✗", "failed"),
+    "timeout": ("✗", "timed out"),
+    "interrupted": ("?", "interrupted"),
+}
+"""A sign and words for each outcome of a step."""
+_COMMAND_LETTERS = 40
+_NAMES_SHOWN = 3
+
+
+def steps_of(events: Iterable[Event]) -> list[StepEvent]:
+    """Return the steps that have ended, in order."""
+    return sorted((event for event in events if isinstance(event, StepEvent)), key=lambda step: step.index)
+
+
+def failed_step(run: Run) -> StepEvent | None:
+    return next((step for step in steps_of(run.events) if step.outcome in ("failed", "timeout")), None)
+
+
+def step_name(step: StepEvent | StepBegin) -> str:
+    """``step 2 (add-member)``. Steps count from 1."""
+    return f"step {step.index + 1} ({step.name or step.step})"
+
+
+def step_title(step: StepEvent | StepBegin) -> str:
+    """``add-member new → etcd-4``, or ``run `etcdctl member list` on etcd-1``."""
+    nodes = ", ".join(step.nodes) if isinstance(step, StepEvent) else ""
+    if step.command:
+        lines = step.command.strip().splitlines() or [""]
+        is_cut = len(lines) > 1 or len(lines[0]) > _COMMAND_LETTERS
+        what = step.name or f"`{lines[0][:_COMMAND_LETTERS]}{'…' if is_cut else ''}`"
+        return f"run {what} on {nodes or step.target}" if nodes or step.target else f"run {what}"
+    title = " ".join(filter(None, (step.step, step.name and f"({step.name})", step.target)))
+    return f"{title} → {nodes}" if nodes and nodes != step.target else title
+
+
+def step_outcome(step: StepEvent) -> str:
+    """``done in 1.20 s``, or ``failed after 30 ms: the reason``."""
+    if step.outcome == "ok":
+        return f"done in {text.seconds(step.took_s)}"
+    when = "" if step.outcome == "refused" else f" after {text.seconds(step.took_s)}"
+    reason = f": {' '.join(step.error.split())}" if step.error else ""
+    return f"{OUTCOMES[step.outcome][1]}{when}{reason}"
+
+
+def step_progress(step: StepEvent | StepBegin) -> str:
+    """One line for the progress display."""
+    line = f"step {step.index + 1}: {step_title(step)}"
+    return line if isinstance(step, StepBegin) else f"{line}: {step_outcome(step)}"
+
+
+def step_evidence(evidence: Mapping[str, object]) -> list[tuple[str, str]]:
+    """Return each subject of the evidence, with what was observed."""
+    return [(subject.replace("_", " "), text.evidence_details(seen) or "none") for subject, seen in evidence.items()]
+
+
+def duration(run: Run) -> str:
+    """``the repair took 12.3 s``. Steps are called a repair only if something was lost, and nothing stays down."""
+    result, steps = run.result, steps_of(run.events)
+    if result.repair is None or result.repair.steps_s is None:
+        return f"{sum(step.is_done for step in steps)} of {text.plural(len(steps), 'step')} ended"
+    is_needed = bool(result.repair.rollbacks) or any(fault.is_permanent for fault in result.faults)
+    is_repair = is_needed and not result.down and steps[-1:] != [] and steps[-1].outcome == "ok"
+    what = "the repair" if is_repair else text.plural(len(steps), "step")
+    return f"{what} took {text.seconds(result.repair.steps_s)}"
+
+
+def loss_of(result: Result) -> Loss | None:
+    """Return what the repair discarded. None: it did not roll the store back."""
+    return result.repair.loss if result.repair else None
+
+
+def lost_count(loss: Loss) -> str:
+    """``214``, ``214 to 217`` or ``at least 214``."""
+    if not loss.is_verified:
+        return f"at least {text.count(loss.writes)}"
+    return text.count(loss.writes) + (f" to {text.count(loss.writes + loss.uncertain)}" if loss.uncertain else "")
+
+
+def gone(loss: Loss) -> str:
+    """``214 acknowledged writes are gone``."""
+    number = lost_count(loss)
+    if number in ("0", "1"):
+        return f"{'no' if number == '0' else '1'} acknowledged write is gone"
+    return f"{number} acknowledged writes are gone"
+
+
+def which_writes(result: Result) -> str:
+    """``all after revision 812, acknowledged within 3.20 s, to 14 keys``. Empty if none is known to be lost."""
+    loss = loss_of(result)
+    if result.repair is None or loss is None or not loss.writes:
+        return ""
+    revisions = text.enumeration([str(one.kept_revision) for one in result.repair.rollbacks], "and")
+    return f"those after revision {revisions}: {text.seconds(loss.span_s)} of writes to {text.plural(loss.keys, 'key')}"
+
+
+def stays_down(result: Result) -> str:
+    """``the cluster stays down``, or ``etcd on etcd-2 stays down``. Empty if everything works."""
+    if "cluster" in result.down:
+        return "the cluster stays down"
+    names = down_components(result.down)
+    if not names:
+        return ""
+    shown = names if len(names) <= _NAMES_SHOWN else [text.plural(len(result.down), "component")]
+    return f"{text.enumeration(shown, 'and')} {'stay' if len(result.down) > 1 else 'stays'} down"
+
+
+def down_components(down: Iterable[str]) -> list[str]:
+    """``etcd on etcd-1 and etcd-2``, for each component that is down."""
+    nodes: dict[str, list[str]] = {}
+    for node, _, component in (one.partition("/") for one in down if one != "cluster"):
+        nodes.setdefault(component, []).append(node)
+    return [f"{name} on {text.enumeration(on, 'and')}".removeprefix(" on ") for name, on in nodes.items()]
