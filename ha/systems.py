@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from pkgutil import resolve_name
 
-from ha.spec import Topology
+from ha.spec import Experiment, Topology
 from ha.system import System
+from ha.world.real.etcd_restore import require_restore_tool
 from ha.world.real.requirements import require_programs
 
 
@@ -17,10 +18,16 @@ def system_of(topology: Topology) -> System:
     return system
 
 
-def require_runnable(topology: Topology, path: Path | str) -> Topology:
-    """Like `require_programs`, but also check the client of a user's system. That imports the user's module."""
+def require_runnable(topology: Topology, path: Path | str, experiment: Experiment | None = None) -> Topology:
+    """Like `require_programs`, but also check the client of a user's system. That imports the user's module.
+
+    With an experiment, also check the tools of its steps.
+    """
     if topology.system is not None:
         from ha.custom.clients import check_client  # noqa: PLC0415  (Kubernetes does not need it)
 
         check_client(topology.system, path)
-    return require_programs(topology, path)
+    located = require_programs(topology, path)
+    if experiment is not None:
+        require_restore_tool(located, experiment, path)
+    return located

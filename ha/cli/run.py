@@ -61,7 +61,7 @@ def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scen
         raise CommandError("--watch needs --world real, and a single run on this machine", errors.BAD_INPUT)
     if spec.world == "sim" or arguments.cluster:  # workers find their own programs
         return spec
-    return msgspec.structs.replace(spec, topology=require_runnable(spec.topology, arguments.file))
+    return msgspec.structs.replace(spec, topology=require_runnable(spec.topology, arguments.file, spec.experiment))
 
 
 def _run_repeatedly(spec: Scenario, files: Sequence[Path], seeds: range, arguments: argparse.Namespace) -> int:

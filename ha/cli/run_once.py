@@ -123,7 +123,8 @@ def _distribute(
 def _run_on_worker(spec: Scenario, seed: int, repeat: str, destination: Path, directory: Path) -> Run | CommandError:
     """`destination`: where the caller will have the files of `directory`."""
     if spec.world == "real":
-        spec = msgspec.structs.replace(spec, topology=require_runnable(spec.topology, spec.topology.name))
+        topology = require_runnable(spec.topology, spec.topology.name, spec.experiment)
+        spec = msgspec.structs.replace(spec, topology=topology)
     try:
         return _run(spec, seed, directory, repeat)
     except CommandError as error:

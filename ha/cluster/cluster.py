@@ -22,6 +22,7 @@ from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
 from ha.cluster.steps import STEPS
+from ha.cluster.steps.store import RestoreTool, SavedSnapshot
 from ha.cluster.view import View, fetch, is_api_server_ready, member_status
 from ha.cluster.workloads import drivers
 from ha.concurrency import background
@@ -39,6 +40,7 @@ from ha.spec import Experiment, Topology
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.machines import spare_machines
 from ha.spec.manifests import read_manifests
+from ha.spec.override import with_etcd_of
 from ha.spec.rules import hits_member_links
 from ha.spec.timings import grace_period_s
 from ha.system import EventLog, StepCall, Supervisor, poll_ready
@@ -106,6 +108,7 @@ def plan_cluster(
 ) -> Plan:
     """Issue the certificates and plan the nodes. See `ha.system.System.deploy` and `plan`."""
     spares = spare_machines(topology, experiments)
+    topology = with_etcd_of(topology, experiments or ())
     return plan(
         topology,
         {node: world.address(node) for node in [*topology.node_roles, *spares]},
@@ -136,6 +139,10 @@ class Cluster(ChangingCluster):
         self.supervisor: Supervisor = self
         self.credentials: Mapping[int, Credentials] = plan.certificates.admin
         self.ready_limit_s = plan.control_plane.ready_limit_s
+        self.snapshots: list[SavedSnapshot] = []
+        self.restores_total = 0
+        self.restore_tool: RestoreTool | None = None
+        """Only the real etcd needs one."""
         self._is_set_up = False
         self._is_new = True
         self._manifests = [path for one in experiments or () for path in one.manifests]

@@ -1,7 +1,7 @@
 """Reads and writes a bolt database: the file format of the real etcd's store.
 
 A database consists of pages. Pages 0 and 1 describe it, and page 2 lists the free pages, of which we write none. A
-bucket is a B+ tree whose keys are sorted. The root bucket contains the other buckets, and a small one may be inline: its
+bucket is a B+ tree whose keys are sorted. The root bucket contains the other buckets. A small one may be inline: its
 only page follows its name. A node that does not fit into one page continues in the pages that follow. All numbers are
 little-endian.
 

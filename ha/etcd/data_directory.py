@@ -45,13 +45,13 @@ def read_restored(disk: Disk) -> Backup | None:
     """Return the state to found a cluster from, or None. Raises DamagedDatabaseError."""
     if "journal" in disk.list(JOURNAL_DIRECTORY) or not _has_database(disk):
         return None
+    remedy = f"remove the directory {DATA_DIRECTORY}, and create it with `etcdutl snapshot restore`"
     try:
         backup = decode_backup(disk.read(RESTORED_DATABASE))
-        if not backup.members:
-            raise DamagedDatabaseError("it lists no members")
     except DamagedDatabaseError as error:
-        remedy = f"remove the directory {DATA_DIRECTORY}, and create it with `etcdutl snapshot restore`"
         raise DamagedDatabaseError(f"{RESTORED_DATABASE}: {error}; {remedy}") from error
+    if not backup.members:
+        raise DamagedDatabaseError(f"{RESTORED_DATABASE}: it lists no members; {remedy}")
     return backup
 
 

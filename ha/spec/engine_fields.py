@@ -2,12 +2,28 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, TypeAlias
 
 import msgspec
 from msgspec import Meta
 
 from ha.spec.vocabulary import Engine, EtcdTopology, LoadBalancerEngine, Reads
+
+Quota: TypeAlias = Annotated[
+    int,
+    Meta(
+        ge=1 << 16,
+        le=1 << 40,
+        description="The largest size of a member's database in bytes, like etcd's `--quota-backend-bytes`. A member "
+        "that reaches it raises the alarm NOSPACE, and all members refuse to write.",
+    ),
+]
+
+
+class EtcdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Values of the store that an experiment needs. They replace those of the topology."""
+
+    quota_bytes: Quota = msgspec.field(name="quota")
 
 
 class Etcd(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -41,6 +57,7 @@ class Etcd(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     snapshot_count: Annotated[
         int, Meta(ge=1, le=1_000_000, description="Log entries between two snapshots, like etcd's flag of this name.")
     ] = 10_000
+    quota_bytes: Quota = msgspec.field(name="quota", default=2 << 30)
     strict_reconfig_check: Annotated[
         bool, Meta(description="Refuse a change of the members that would cost the quorum, like etcd's flag.")
     ] = True

@@ -14,7 +14,7 @@ import msgspec
 from msgspec import Meta, field
 
 from ha.spec.control_plane import ControlPlane
-from ha.spec.engine_fields import Etcd, LoadBalancer
+from ha.spec.engine_fields import Etcd, EtcdSettings, LoadBalancer
 from ha.spec.expect import Expect
 from ha.spec.operators import ExperimentManifests, Images, Program, Programs, TopologyManifests
 from ha.spec.schedule import Fault as Fault  # noqa: PLC0414  (they were defined here)
@@ -295,6 +295,7 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     workloads: Annotated[list[Workload], Meta(min_length=1, description="The clients.")]
     faults: Annotated[list[Fault], Meta(description="The schedule. Empty: measure the undisturbed cluster.")]
     steps: Steps = []
+    etcd: Annotated[EtcdSettings | None, Meta(description="Settings of the store for this experiment.")] = None
     manifests: ExperimentManifests = []
     missed_faults: Annotated[
         Literal["inconclusive", "ignored"],

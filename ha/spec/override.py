@@ -119,6 +119,13 @@ def override_topology(  # noqa: C901  (one branch for each option)
     return topology
 
 
+def with_etcd_of(topology: Topology, experiments: Sequence[Experiment]) -> Topology:
+    """Return the topology with the smallest quota that its experiments set."""
+    quotas = [one.etcd.quota_bytes for one in experiments if one.etcd is not None]
+    etcd = msgspec.structs.replace(topology.etcd, quota_bytes=min(quotas, default=topology.etcd.quota_bytes))
+    return msgspec.structs.replace(topology, etcd=etcd)
+
+
 def without_tls(topology: Topology) -> Topology:
     """Return the topology without TLS, so that measurements do not include its cost. A real API server needs it."""
     return override_topology(topology, insecure=topology.control_plane.engine == "embedded")

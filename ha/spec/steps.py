@@ -16,6 +16,7 @@ from ha.spec.vocabulary import Name, Period, Seconds, StepName
 
 LOST, SURVIVORS, NEW, LEARNER = "lost", "survivors", "new", "learner"
 """Targets that depend on earlier faults and steps."""
+FILL_BYTES_MAX = 1 << 30
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -53,6 +54,10 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         Annotated[int, Meta(ge=1, le=2**53)] | None,
         Meta(description="restore-snapshot: add this to the revision, and mark all older revisions as compacted."),
     ] = None
+    size_bytes: Annotated[
+        Annotated[int, Meta(ge=1, le=FILL_BYTES_MAX)] | None,
+        Meta(description="fill-store: the total size of the values. Default: fill the quota, which may be 1 GiB."),
+    ] = field(name="bytes", default=None)
     binary: Annotated[
         Annotated[str, Meta(min_length=1)] | None, Meta(description="change-binary: the executable of etcd.")
     ] = None
@@ -196,6 +201,11 @@ STEP_KINDS: dict[StepName, StepKind] = {
         "the revision of the new cluster",
         optional=("target", "snapshot", "bump_revision"),
         default_target="etcd",
+    ),
+    "fill-store": StepKind(
+        "writes values of 128 KiB: new keys up to `bytes`, or else one key again and again until the alarm NOSPACE",
+        "the bytes written, and the alarms",
+        optional=("target", "bytes"),
     ),
     "compact": StepKind("`etcdctl compact` at the current revision", "the revision", optional=_TARGET, stock=True),
     "defragment": StepKind(

@@ -88,6 +88,7 @@ StepName: TypeAlias = Literal[
     "change-binary",
     "save-snapshot",
     "restore-snapshot",
+    "fill-store",
     "compact",
     "defragment",
     "disarm-alarm",

@@ -90,6 +90,7 @@ def _common(plan: Plan, node: str) -> dict[str, Any]:
         "members": _initial_cluster(plan, node, ETCD_PEER),
         "initial_cluster_state": settings.initial_cluster_state,
         "force_new_cluster": settings.force_new_cluster,
+        "quota_bytes": plan.topology.etcd.quota_bytes,
         "strict_reconfig_check": plan.topology.etcd.strict_reconfig_check,
         "cluster_token": plan.cluster_token,
         "tls": plan.certificates.of(node, "etcd"),

@@ -36,7 +36,7 @@ from ha.etcd.api import (
     WatchBatch,
     prefix_end,
 )
-from ha.etcd.errors import CompactedError, EtcdError, EtcdTimeoutError, FutureRevisionError
+from ha.etcd.errors import NO_SPACE, CompactedError, EtcdError, EtcdTimeoutError, FutureRevisionError
 from ha.kube import errors
 from ha.kube.errors import ApiError
 
@@ -215,6 +215,8 @@ class Store:
 def _api_error(error: EtcdError, *, may_have_effect: bool) -> ApiError:
     if error.message == "etcdserver: request is too large":
         return errors.request_entity_too_large(error.message)
+    if error.message == NO_SPACE.message:
+        return ApiError(500, "", error.message)  # as upstream: the bare message, and the write may have been applied
     if error.definite or not may_have_effect:
         return errors.service_unavailable(error.message)
     if isinstance(error, EtcdTimeoutError):

@@ -1,0 +1,245 @@
+"""The steps on the data of the store: backups, the quota, and maintenance.
+
+A restore founds a new cluster whose members are exactly its target, with a new token and so with new ids. Members
+outside the target keep the old cluster. If they are still a quorum, both clusters accept writes. Then no history was
+abandoned, the step emits no `Rollback`, and the checkers report what clients see of the two stores.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import aclosing, asynccontextmanager, suppress
+from typing import TYPE_CHECKING, TypeAlias
+
+import msgspec
+import trio
+
+from ha.cluster.membership import status_of, with_members, with_settings
+from ha.cluster.ports import ETCD_CLIENT, ETCD_PEER
+from ha.etcd.api import Alarm, Member
+from ha.etcd.backup import Backup, decode_backup, encode_backup
+from ha.etcd.bolt import DamagedDatabaseError
+from ha.etcd.client import EtcdClient
+from ha.etcd.data_directory import DATA_DIRECTORY, RESTORED_DATABASE
+from ha.etcd.errors import NO_SPACE, CompactedError, EtcdError
+from ha.etcd.member import member_id
+from ha.history import Rollback
+from ha.spec.steps import FILL_BYTES_MAX
+from ha.system import StepCall, StepFailedError
+from ha.world import Address, Evidence, url
+
+if TYPE_CHECKING:
+    from ha.cluster.cluster import Cluster
+
+_REQUEST_S = 30.0
+_TRANSFER_S = 3600.0
+"""For requests whose time grows with the database. The timeout of the step ends them earlier."""
+_POLL_S = 0.05
+_FILL_KEY = b"ha-fill"
+_FILL_VALUE_BYTES = 128 << 10
+
+RestoreTool: TypeAlias = Callable[[bytes, Mapping[str, str], str, int], Awaitable[None]]
+"""Takes a snapshot, the peer URL of each node, the token and the bump. Writes the data directories."""
+
+
+class SavedSnapshot(msgspec.Struct, frozen=True):
+    """What ``save-snapshot`` keeps. `name` is that of the step."""
+
+    name: str | None
+    data: bytes
+    saved_s: float
+
+
+def _address(cluster: Cluster, node: str) -> Address:
+    return Address(cluster.plan.addresses[node], ETCD_CLIENT)
+
+
+def _members(cluster: Cluster, call: StepCall) -> Sequence[str]:
+    """Return the target, or else the voters that are on."""
+    nodes = call.nodes or [node for node in cluster.plan.voters if cluster.is_on(node)]
+    if not nodes:
+        raise StepFailedError("no etcd member is on")
+    return nodes
+
+
+@asynccontextmanager
+async def _client(
+    cluster: Cluster, call: StepCall, nodes: Sequence[str], timeout_s: float = _REQUEST_S
+) -> AsyncIterator[EtcdClient]:
+    """Yield a client of some members. An error of theirs fails the step."""
+    call.waiting(f"no response from the etcd member on {' or '.join(nodes)}")
+    addresses = [_address(cluster, node) for node in nodes]
+    async with aclosing(EtcdClient(call.host.net, addresses, timeout_s=timeout_s)) as client:
+        try:
+            yield client
+        except EtcdError as error:
+            raise StepFailedError(f"{', '.join(nodes)}: {error.message}") from error
+
+
+# --- backups
+
+
+async def save_snapshot(cluster: Cluster, call: StepCall) -> Evidence:
+    (node,) = call.nodes
+    async with _client(cluster, call, [node], _TRANSFER_S) as client:
+        data = await client.snapshot(_address(cluster, node))
+    try:
+        revision = decode_backup(data).revision
+    except DamagedDatabaseError as error:
+        raise StepFailedError(f"the snapshot of {node} is damaged: {error}") from error
+    cluster.snapshots.append(SavedSnapshot(call.step.name, data, call.log.now_s()))
+    return {node: {"revision": revision, "size_bytes": len(data)}}
+
+
+async def restore_snapshot(cluster: Cluster, call: StepCall) -> Evidence:
+    saved = next((one for one in reversed(cluster.snapshots) if call.step.snapshot in (None, one.name)), None)
+    if saved is None:
+        raise StepFailedError(" ".join(filter(None, ["no step has saved the snapshot", call.step.snapshot])))
+    backup, plan = decode_backup(saved.data), cluster.plan
+    cluster.restores_total += 1
+    token = f"{plan.cluster_token}-restore-{cluster.restores_total}"
+    urls = {node: url(f"{plan.addresses[node]}:{ETCD_PEER}", plan.certificates.of(node, "etcd")) for node in call.nodes}
+    members = {node: Member(member_id(peer_url, token), node, [peer_url]) for node, peer_url in urls.items()}
+    first_revision = backup.revision + (call.step.bump_revision or 0)
+    async with cluster.members_lock:
+        others = [node for node in plan.voters if node not in members and _may_run(cluster, node)]
+        is_split = len(others) > len(plan.voters) / 2
+        async with cluster.stopped(call.nodes, "etcd"):
+            stopped_s = call.log.now_s()
+            try:
+                await _replace_data(cluster, saved.data, backup, members, token, call.step.bump_revision or 0)
+            finally:
+                if not is_split:
+                    rollback = Rollback(
+                        at_s=stopped_s,
+                        until_s=call.log.now_s(),
+                        cause="restore-snapshot",
+                        kept_revision=backup.revision,
+                        first_revision=first_revision if call.step.bump_revision else 0,
+                        saved_s=saved.saved_s,
+                    )
+                    call.log.event(rollback)
+            await _follow(cluster, members, is_split=is_split)
+        for node in [node for node in members if node in cluster.lost]:
+            await cluster.bring_back(node)
+        running = await _wait_restored(cluster, call, members, first_revision)
+    evidence = {"snapshot": {"revision": backup.revision}, "cluster": {"revision": first_revision, "members": running}}
+    return evidence | ({"old cluster": {"members": ", ".join(others)}} if others else {})
+
+
+def _may_run(cluster: Cluster, node: str) -> bool:
+    return cluster.is_on(node) and not cluster.is_held(node, "etcd")
+
+
+async def _replace_data(
+    cluster: Cluster, snapshot: bytes, backup: Backup, members: Mapping[str, Member], token: str, bump_revision: int
+) -> None:
+    """Give each member the data directory of the new cluster. The real etcd also needs the log that etcdutl writes."""
+    try:
+        for node in members:
+            cluster.disk(node, "etcd").remove(DATA_DIRECTORY)
+        if cluster.restore_tool is not None:
+            urls = {node: member.peer_urls[0] for node, member in members.items()}
+            await cluster.restore_tool(snapshot, urls, token, bump_revision)
+        else:
+            database = await encode_backup(backup.restored(list(members.values()), bump_revision))
+            for node in members:
+                await cluster.disk(node, "etcd").replace(RESTORED_DATABASE, database)
+    except OSError as error:
+        raise StepFailedError(f"the data was not restored: {error}") from error
+
+
+async def _follow(cluster: Cluster, members: Mapping[str, Member], *, is_split: bool) -> None:
+    """Plan the new cluster. While the old one still works, the plan keeps all members."""
+    plan = cluster.plan if is_split else with_members(cluster.plan, members)
+    for node in members.keys() & plan.member_settings.keys():
+        plan = with_settings(plan, node, force_new_cluster=False)
+    await cluster.adopt(cluster.members if is_split else members, plan)
+
+
+async def _wait_restored(cluster: Cluster, call: StepCall, members: Mapping[str, Member], revision: int) -> str:
+    """Wait until the members have their new ids and the restored revision. Returns their names.
+
+    Members that a ``stop`` step or a fault keeps down are left out. The others need a leader if they are a quorum.
+    """
+    running = [node for node in members if _may_run(cluster, node)]
+    has_quorum = len(running) > len(members) / 2
+    for node in running:
+        while problem := await _problem(cluster, call, members[node], revision, has_quorum=has_quorum):
+            call.waiting(f"the restored member on {node} {problem}")
+            await trio.sleep(_POLL_S)
+    return ", ".join(running) or "none is started"
+
+
+async def _problem(cluster: Cluster, call: StepCall, member: Member, revision: int, *, has_quorum: bool) -> str:
+    status = await status_of(call.host, cluster.plan, member.name)
+    if status is None:
+        return "does not respond" if has_quorum else ""  # the real etcd serves only once it has had a leader
+    if status.member_id != str(member.id):
+        return "does not have its new id"
+    if status.revision < revision:
+        return f"has revision {status.revision}, not {revision}"
+    return "has no leader" if has_quorum and status.leader_id in ("", "0") else ""
+
+
+# --- the quota and maintenance
+
+
+async def fill_store(cluster: Cluster, call: StepCall) -> Evidence:
+    """Add keys of a total size. Without a size, overwrite one key until the quota is reached."""
+    nodes, size_bytes = _members(cluster, call), call.step.size_bytes
+    quota_bytes = cluster.plan.topology.etcd.quota_bytes
+    if size_bytes is None and quota_bytes > FILL_BYTES_MAX:
+        raise StepFailedError(f"the quota is {quota_bytes} bytes: set etcd.quota to at most {FILL_BYTES_MAX}")
+    written_bytes, alarms = 0, list[Alarm]()
+    async with _client(cluster, call, nodes) as client:
+        prefix = b"%s/%d/" % (_FILL_KEY, (await client.range(_FILL_KEY, count_only=True)).revision)
+        while not alarms and (size_bytes is None or written_bytes < size_bytes):
+            call.waiting(f"only {written_bytes} bytes are written")
+            value = b"x" * min(_FILL_VALUE_BYTES, size_bytes - written_bytes if size_bytes else _FILL_VALUE_BYTES)
+            try:
+                await client.put(_FILL_KEY if size_bytes is None else prefix + b"%d" % written_bytes, value)
+                written_bytes += len(value)
+            except EtcdError as error:
+                if error.message == NO_SPACE.message and size_bytes is None:
+                    alarms = await client.alarms()
+                elif error.definite or error.message == NO_SPACE.message:  # else it is safe to repeat
+                    raise
+    return {"store": {"written_bytes": written_bytes, "alarms": _describe(alarms)}}
+
+
+async def compact(cluster: Cluster, call: StepCall) -> Evidence:
+    """Compact through each member, because a request waits only until its own member has freed the pages."""
+    nodes = _members(cluster, call)
+    async with _client(cluster, call, nodes) as client:
+        revision = (await client.range(_FILL_KEY, count_only=True)).revision
+    for node in nodes:
+        async with _client(cluster, call, [node], _TRANSFER_S) as client:
+            with suppress(CompactedError):  # through an earlier member
+                await client.compact(revision, physical=True)
+    return {"store": {"compacted_revision": revision}}
+
+
+async def defragment(cluster: Cluster, call: StepCall) -> Evidence:
+    evidence: dict[str, object] = {}
+    for node in call.nodes:
+        address = _address(cluster, node)
+        async with _client(cluster, call, [node], _TRANSFER_S) as client:
+            before = await client.status(address)
+            await client.defragment(address)
+            evidence[node] = {"before_bytes": before.db_size, "after_bytes": (await client.status(address)).db_size}
+    return evidence
+
+
+async def disarm_alarm(cluster: Cluster, call: StepCall) -> Evidence:
+    async with _client(cluster, call, _members(cluster, call)) as client:
+        before = await client.alarms()
+        for alarm in before:
+            await client.disarm(alarm)
+        if after := await client.alarms():
+            raise StepFailedError(f"the alarm was raised again: {_describe(after)}")
+    return {"alarms": {"before": _describe(before), "after": _describe(after)}}
+
+
+def _describe(alarms: Sequence[Alarm]) -> str:
+    return ", ".join(f"{one.alarm} of member {one.member_id:x}" for one in alarms) or "none"
