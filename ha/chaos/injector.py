@@ -10,6 +10,8 @@ cuts it short is not attested.
 
 A single process that was killed is restarted. A task watches for that, and records the time.
 
+A permanent fault is never undone. If it keeps a whole node from running, that node is lost.
+
 A pause of a single process ends when the system replaces that process because it does not respond. The fault is then
 undone early, so that the new process runs. A throttle applies to the new process too, as a CPU limit does.
 """
@@ -17,6 +19,9 @@ undone early, so that the new process runs. A throttle applies to the new proces
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from math import inf
 from typing import Literal
 
 import msgspec
@@ -24,12 +29,12 @@ import trio
 
 from ha.chaos.actions import Action, PauseAction, cut_links
 from ha.chaos.faults import ACTIONS, Occurrence
-from ha.chaos.targets import Victim, resolve
+from ha.chaos.targets import Victim, WithoutLost, resolve
 from ha.concurrency import gather
 from ha.history import Event, FaultEvent, ProcessRestart
 from ha.spec import Fault, LogLine, MomentName, Target
 from ha.spec.durations import format_duration
-from ha.spec.faults import INSTANT, MOMENTS, is_crash
+from ha.spec.faults import INSTANT, MOMENTS, OF_PROCESSES, is_crash
 from ha.system import NoLeaderSeenError, Selection, Supervisor
 from ha.world import CLIENTS, Evidence, Link, NotAttestedError, Random
 
@@ -38,6 +43,16 @@ _LIMIT_S = 30.0
 _LATE_SHARE = 0.1
 _LATE_S = 0.25
 """A fault may lose this share of its duration to the end of the load, or this time if that is at most half of it."""
+
+
+@dataclass(frozen=True, eq=False)
+class _Entry:
+    """An entry of the schedule. Its times count from `start`, on trio's clock."""
+
+    fault: Fault
+    random: Random
+    start: float
+    load_s: float
 
 
 class _Active(msgspec.Struct):
@@ -69,7 +84,7 @@ class Injector:
         now_s: Callable[[], float],
     ) -> None:
         self._supervisor = cluster
-        self._view = view
+        self._view = WithoutLost(view, cluster)
         self._random = random
         self._emit = emit
         self._now_s = now_s
@@ -78,19 +93,36 @@ class Injector:
         self._start = 0.0
         self._entries: trio.Nursery | None = None
         self._watchers: trio.Nursery | None = None
+        self._planned: trio.CancelScope | None = None
+        """With a procedure: its cancellation ends the planned load."""
+        self._due: dict[_Entry, float] = {}
+        """For each entry that has not ended, when it injects next. inf: it does not, or at an unknown time."""
+        self._changes = trio.lowlevel.ParkingLot()
 
     async def run(
-        self, faults: Sequence[Fault], *, load_s: float, afterwards: Callable[[], Awaitable[None]] | None = None
+        self,
+        faults: Sequence[Fault],
+        *,
+        load_s: float,
+        afterwards: Callable[[], Awaitable[None]] | None = None,
+        procedure: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
-        """Run the schedule for `load_s` seconds, call `afterwards`, then undo all faults that are still in force."""
+        """Run the schedule for `load_s` seconds, call `afterwards`, then undo all faults that are still in force.
+
+        The schedule also lasts as long as `procedure` runs. It ends at once if that returns False.
+        """
         async with trio.open_nursery() as watchers:
             try:
-                with trio.move_on_after(load_s):
+                with trio.move_on_after(load_s if procedure is None else inf):
                     self._start = trio.current_time()
                     async with trio.open_nursery() as nursery:
                         self._entries, self._watchers = nursery, watchers
                         self.add(faults, load_s=load_s)
-                        nursery.start_soon(trio.sleep, load_s)
+                        if procedure is None:
+                            nursery.start_soon(trio.sleep, load_s)
+                        else:
+                            self._planned = trio.CancelScope(deadline=self._start + load_s)
+                            nursery.start_soon(self._outlast, procedure, self._planned, nursery.cancel_scope)
                 if afterwards is not None:
                     await afterwards()
             finally:
@@ -98,26 +130,71 @@ class Injector:
                     await self._undo_all()
                 watchers.cancel_scope.cancel()
 
+    async def _outlast(
+        self, procedure: Callable[[], Awaitable[bool]], planned: trio.CancelScope, schedule: trio.CancelScope
+    ) -> None:
+        if await procedure():
+            with planned:
+                await trio.sleep_forever()
+        schedule.cancel()
+
     def add(self, faults: Sequence[Fault], *, load_s: float) -> None:
-        """Add faults to the running schedule. Their times and `load_s` are relative to the schedule's start."""
+        """Add faults to the running schedule. Their times and `load_s` are relative to the schedule's start.
+
+        Faults that follow a step are left to `inject`.
+        """
+        self._add([fault for fault in faults if fault.after_step is None], self._start, load_s)
+
+    def _add(self, faults: Sequence[Fault], start: float, load_s: float) -> list[_Entry]:
         assert self._entries is not None, "no schedule is running"
         assert self._watchers is not None
-        for fault in faults:
-            random = Random(self._random.getrandbits(64))
-            self._entries.start_soon(self._run_entry, fault, random, self._start, load_s, self._watchers)
+        entries = [_Entry(fault, Random(self._random.getrandbits(64)), start, load_s) for fault in faults]
+        for entry in entries:
+            self._set_due(entry, entry.fault.at_s)
+            self._entries.start_soon(self._run_entry, entry, self._watchers)
+        return entries
+
+    async def inject(self, faults: Sequence[Fault]) -> None:
+        """Add faults whose times count from now, and wait until all have been injected."""
+        entries = self._add(faults, trio.current_time(), inf)
+        await self._wait(lambda: all(self._due.get(entry, inf) == inf for entry in entries))
+
+    async def wait_due(self) -> None:
+        """Wait until the faults that are due now have been injected."""
+        now = trio.current_time()
+        await self._wait(lambda: all(due > now for due in self._due.values()))
+
+    async def wait_ended(self) -> None:
+        """Wait until the faults that follow a step have lasted for their `for`."""
+        await self._wait(lambda: all(entry.fault.after_step is None for entry in self._due))
+
+    async def _wait(self, condition: Callable[[], bool]) -> None:
+        while not condition():
+            await self._changes.park()
+
+    def _set_due(self, entry: _Entry, at_s: float) -> None:
+        self._due[entry] = entry.start + at_s if entry.fault.when is None else inf
+        self._changes.unpark_all()
 
     def end(self) -> None:
-        """End the running schedule now."""
+        """End the running schedule now, or as soon as its procedure has ended."""
         assert self._entries is not None, "no schedule is running"
-        self._entries.cancel_scope.cancel()
+        (self._planned or self._entries.cancel_scope).cancel()
 
-    async def _run_entry(
-        self, fault: Fault, random: Random, start: float, load_s: float, watchers: trio.Nursery
-    ) -> None:
-        for at_s in fault.occurrences_s(load_s):
+    async def _run_entry(self, entry: _Entry, watchers: trio.Nursery) -> None:
+        try:
+            await self._run_occurrences(entry, watchers)
+        finally:
+            del self._due[entry]
+            self._changes.unpark_all()
+
+    async def _run_occurrences(self, entry: _Entry, watchers: trio.Nursery) -> None:
+        fault, start, load_s = entry.fault, entry.start, entry.load_s
+        for at_s, next_s in pairwise([*fault.occurrences_s(load_s), inf]):
             await trio.sleep_until(start + at_s)
             moment = {} if fault.when is None else await self._wait_moment(fault, fault.when)
-            active = await self._inject(fault, random, moment)
+            active = await self._inject(fault, entry.random, moment)
+            self._set_due(entry, next_s)
             if active is None:
                 continue
             for victim in active.crashed:
@@ -185,13 +262,15 @@ class Injector:
             raise
         actions = list(ACTIONS[fault.fault](Occurrence(fault, victims, others, random)))
         active = _Active(unresolved.index, fault, victims, actions, trio.current_time())
-        is_instant = fault.fault in INSTANT
-        if not is_instant:
+        has_undo = fault.fault not in INSTANT and not fault.is_permanent
+        if has_undo:
             self._active.append(active)
+        for victim in victims if fault.is_permanent and fault.fault in OF_PROCESSES else ():
+            self._supervisor.lose(victim.node, "paused" if fault.fault == "pause" else "down")
         await self._perform(active, "inject", actions, moment)
         if fault.fault == "stop":  # an orderly exit takes time, in which the process is not down yet
             active.injected_at = trio.current_time()
-        return None if is_instant else active
+        return active if has_undo else None
 
     async def _other_ends(self, fault: Fault, victims: Sequence[Victim], random: Random) -> list[str]:
         """Return the nodes at the other end of the victims' links. Raises NoLeaderSeenError."""
@@ -316,7 +395,7 @@ def _cut_short(planned_s: float, *, left_s: float) -> str:
 
 def describe(fault: Fault) -> str:
     """Return target and fields of a fault in words: ``etcd on one control-plane``, ``etcd-leader, 30ms``."""
-    details = [] if fault.source is None else [f"from {_describe_target(fault.source)}"]
+    details = [] if fault.source is None else [f"from {describe_target(fault.source)}"]
     if fault.is_within_target:
         details = ["among them"]
     if fault.direction not in (None, "both"):
@@ -333,9 +412,9 @@ def describe(fault: Fault) -> str:
         details.append(f"rate {fault.rate:g}")
     if fault.share is not None:
         details.append(f"{100 * fault.share:g} %")
-    return ", ".join([_describe_target(fault.target), *details])
+    return ", ".join([describe_target(fault.target), *details])
 
 
-def _describe_target(target: Target) -> str:
+def describe_target(target: Target) -> str:
     nodes = target.select if target.take == "all" else f"{target.take} {target.select}"
     return nodes if target.component is None else f"{target.component} on {nodes}"

@@ -7,6 +7,7 @@ from collections.abc import Collection
 import msgspec
 
 from ha.spec import Target
+from ha.spec.steps import LOST, SURVIVORS
 from ha.spec.targets import count_taken
 from ha.system import Selection, Supervisor
 from ha.world import Random
@@ -34,3 +35,23 @@ async def resolve(
         candidates = [node for node in candidates if target.component in plan.nodes[node].components]
     chosen = random.sample(candidates, count_taken(target, len(candidates)))
     return sorted(Victim(node, target.component) for node in chosen)
+
+
+class WithoutLost:
+    """A `Selection` that adds the targets ``lost`` and ``survivors``. A lost node is in no other group."""
+
+    def __init__(self, view: Selection, supervisor: Supervisor) -> None:
+        self._view, self._supervisor = view, supervisor
+
+    @property
+    def voters(self) -> Collection[str]:
+        return self._view.voters
+
+    async def select(self, select: str) -> list[str]:
+        nodes, lost = self._supervisor.nodes, self._supervisor.lost
+        if select == LOST and lost:
+            return sorted(lost)
+        if select == SURVIVORS and lost:
+            roles = sorted({nodes[node].role for node in lost if node in nodes})
+            return sorted({node for role in roles for node in await self.select(role)})
+        return [node for node in await self._view.select(select) if node == select or node not in lost]

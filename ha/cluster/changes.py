@@ -43,7 +43,6 @@ class ChangingCluster(Supervisor):
         self._components = {name: node.components for name, node in plan.nodes.items()}
         """All that each node ever had."""
         self._applying = trio.Lock()
-        self._stopped_pids: set[tuple[str, int]] = set()
 
     def records(self) -> list[NodeRecord]:
         return [msgspec.structs.replace(one, components=self._components[one.name]) for one in super().records()]
@@ -59,10 +58,6 @@ class ChangingCluster(Supervisor):
             members={node: address for node, address in self.plan.members.items() if self.is_on(node)},
             api_servers={node: address for node, address in self.plan.api_servers.items() if self.is_on(node)},
         )
-
-    def was_stopped(self, node: str, pid: int) -> bool:
-        """Report whether a change or `stopped` ended this process."""
-        return (node, pid) in self._stopped_pids
 
     def disk(self, node: str, process: str) -> Disk:
         """Return the disk of a component. Write to it only while the component is `stopped`."""
@@ -82,14 +77,14 @@ class ChangingCluster(Supervisor):
                 self._add_node(node)
         self._notify()
         async with self._applying:
-            return [name for names in await gather(self._apply, list(self.plan.nodes)) for name in names]
+            return [name for names in await gather(self._apply_to, list(self.plan.nodes)) for name in names]
 
     def _add_node(self, node: NodePlan) -> None:
         self._nodes[node.name] = node
         self._off.add(node.name)
         self._holds[node.name] = Holds()
 
-    async def _apply(self, name: str) -> list[str]:
+    async def _apply_to(self, name: str) -> list[str]:
         old, new = self._nodes[name], self.plan.nodes.get(name)
         if new is None or new == old:
             return []
@@ -117,7 +112,7 @@ class ChangingCluster(Supervisor):
                     await self.release("down", node, component)
 
     async def _stop(self, node: str, component: str | None) -> None:
-        self._stopped_pids |= {(node, pid) for pid in (await self._pids(node, component)).values()}
+        await self.expect_exits(node, component)
         with suppress(LookupError):  # it does not run
             await self.shut_down(node, process=component, grace_s=grace_period_s(self.plan.topology.timings))
 

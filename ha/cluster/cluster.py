@@ -21,6 +21,7 @@ from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
+from ha.cluster.shell import Shell
 from ha.cluster.steps import STEPS
 from ha.cluster.steps.store import RestoreTool, SavedSnapshot
 from ha.cluster.view import View, fetch, is_api_server_ready, member_status
@@ -137,6 +138,7 @@ class Cluster(ChangingCluster):
         self._exit_causes = ExitCauses(world)
         self.sites = plan.topology.sites
         self.supervisor: Supervisor = self
+        self.shell = Shell(self)
         self.credentials: Mapping[int, Credentials] = plan.certificates.admin
         self.ready_limit_s = plan.control_plane.ready_limit_s
         self.snapshots: list[SavedSnapshot] = []

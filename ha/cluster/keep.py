@@ -20,7 +20,8 @@ from ha.world import Host
 async def describe(cluster: Running, host: Host, state: SystemState, on_wait: Callable[[str], None]) -> ClusterState:
     """See `ha.experiment.keep.Describe`."""
     assert isinstance(cluster, Cluster)
-    await metrics_api.install(host, cluster.plan, on_wait)
+    if not state.ready_s:
+        await metrics_api.install(host, cluster.plan, on_wait)
     outside, topology = cluster.plan.with_addresses(cluster.world.outside), state.shape
     directory = Path(state.directory)
     config = directory / "kubeconfig"

@@ -9,6 +9,7 @@ from math import inf
 
 import trio
 
+from ha.check.exits import STOPPED_BY_STEP
 from ha.custom.node import SET_UP_MARK
 from ha.custom.probes import describe_status
 from ha.spec.system import SystemSpec
@@ -80,6 +81,9 @@ class SystemSupervisor(Supervisor):
     async def _expect_exit(self, node: str) -> None:
         if await self.world.processes(node):
             self._signalled.add(node)
+
+    def exit_cause(self, node: str, end: ProcessExit) -> str | None:
+        return STOPPED_BY_STEP if self.was_stopped(node, end.pid) else None
 
     def restarts(self, node: str, end: ProcessExit) -> bool:
         if node in self._signalled:

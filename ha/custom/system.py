@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from pathlib import Path
 
 import trio
 
@@ -17,6 +18,7 @@ from ha.history import Operation
 from ha.spec import Experiment, Scenario, Topology
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.system import SystemSpec
+from ha.spec.templates import Scope, expand
 from ha.system import EventLog, Findings, NotReadyError, StartFailedError, StepCall, Supervisor, System
 from ha.workload import Context, Driver
 from ha.world import Credentials, Evidence, Host, Random, World
@@ -26,6 +28,22 @@ _POLL_S = 0.1
 _STARTS = 3
 _STARTS_WHILE_OTHERS_START = 20
 """How often a program may exit before the system is ready. It may need another role, which is still starting."""
+
+
+class _Shell:
+    """See `ha.system.protocols.Shell`."""
+
+    def __init__(self, scopes: Mapping[str, Scope]) -> None:
+        self._scopes = scopes
+
+    def prepare(self, node: str, _disks: Path, _private: Path) -> Mapping[str, str]:
+        scope = self._scopes[node]
+        role = scope.system.node_roles[node]
+        own = {name: expand(value, scope) for name, value in scope.system.roles[role].env.items()}
+        return {**own, "ROLE": role, "DATA": scope.data}
+
+    def snapshot_revision(self, file: Path) -> int:
+        raise ValueError(f"{file} is no snapshot of a store that ha knows")
 
 
 class RunningSystem:
@@ -42,6 +60,7 @@ class RunningSystem:
         self._running_since: dict[str, tuple[int, float]] = {}
         self._was_ready = False
         self.supervisor: Supervisor = self._nodes
+        self.shell = _Shell(self._scopes)
         self.ready_limit_s = system.ready_within_s
 
     def view(self, host: Host) -> View:

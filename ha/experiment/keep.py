@@ -12,6 +12,7 @@ import trio
 from msgspec.structs import replace
 
 from ha.experiment.manual_faults import PORT, ManualFaults
+from ha.history.result import NodeRecord
 from ha.spec import Topology
 from ha.spec.machines import machines
 from ha.system import Running, System, bring_up
@@ -25,7 +26,10 @@ if TYPE_CHECKING:
 ServePage: TypeAlias = Callable[..., Awaitable[None]]
 """Serves a web page about a system until cancelled: see `ha.live.server.serve_page`."""
 Describe: TypeAlias = Callable[[Running, Host, SystemState, Callable[[str], None]], Awaitable[SystemState]]
-"""Prepares a ready system for its users, and returns the state with what they need to reach it."""
+"""Prepares a ready system for its users, and returns the state with what they need to reach it.
+
+It is called again after each step, when the system may not be ready. The `ready_s` of the state is 0 only at first.
+"""
 
 
 async def serve_system(
@@ -71,18 +75,30 @@ async def serve_system(
                 topology=topology.name,
                 directory=str(directory),
                 ready_s=0.0,
-                nodes=[replace(node, address=world.outside(node.address)) for node in running.supervisor.records()],
+                nodes=_records(running),
                 chaos=str(Address(host.address, PORT)),
                 token=faults.token,
                 page=page,
                 shape=topology,
             )
-            state = await describe(running, host, state, on_wait)
+            described = await describe(running, host, state, on_wait)
+            state = replace(state, ready_s=round(now_s(), 3))
+
+            async def publish_again() -> None:
+                _publish(state_file, await describe(running, host, replace(state, nodes=_records(running)), on_wait))
+
+            faults.steps(topology).after_each = publish_again
             try:
-                _publish(state_file, replace(state, ready_s=round(now_s(), 3)))
+                _publish(state_file, replace(described, ready_s=state.ready_s))
                 await faults.serve(listener, topology)
             finally:
+                faults.steps(topology).after_each = trio.lowlevel.checkpoint  # the page may still end a step
                 state_file.unlink(missing_ok=True)
+
+
+def _records(running: Running) -> list[NodeRecord]:
+    outside = running.supervisor.world.outside
+    return [replace(node, address=outside(node.address)) for node in running.supervisor.records()]
 
 
 def _publish(path: Path, state: SystemState) -> None:

@@ -9,12 +9,15 @@ Two other requests get one line in response, a list of events. ``TOKEN detach FA
 it was not attested. ``TOKEN undo INDEX`` waits for the undo of one fault, or with ``null`` of all that are in force.
 The response is ``null`` if no fault has that index.
 
+``TOKEN step STEP`` runs a `Step` in JSON (`ha.experiment.manual_steps`). The response is a line with its `StepBegin`,
+and one with its `StepEvent`. Closing the connection interrupts the step.
+
 The listener refuses other users. The token also keeps out Pods, which run as the owner of the cluster.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import AsyncIterable, Callable
 from functools import partial
 from hmac import compare_digest
 from math import inf
@@ -25,8 +28,10 @@ import trio
 
 from ha.chaos import Injector
 from ha.chaos.injector import has_seen
-from ha.history import Event, FaultEvent, ProcessRestart
-from ha.spec import Fault, Topology, rules
+from ha.concurrency import background
+from ha.experiment.manual_steps import ManualSteps
+from ha.history import Event, FaultEvent, ProcessRestart, StepBegin
+from ha.spec import Fault, Step, Topology, rules
 from ha.spec.faults import INSTANT, is_crash
 from ha.spec.problems import Problems, SpecError
 from ha.system import Running
@@ -68,6 +73,19 @@ class ManualFaults:
         self._running = running
         self._host = host
         self._now_s = now_s
+        self._steps: ManualSteps | None = None
+
+    def steps(self, topology: Topology) -> ManualSteps:
+        """Return the manual steps of the cluster. Their events also go to `on_event`."""
+
+        def emit(event: Event) -> None:
+            if isinstance(event, StepBegin):
+                self.injected_at = trio.current_time()
+            self._announce_change()
+            self.on_event(event)
+
+        self._steps = self._steps or ManualSteps(self._running, topology, self._host, emit, self._now_s)
+        return self._steps
 
     async def run(
         self,
@@ -94,7 +112,7 @@ class ManualFaults:
             else:
                 manual.events.append(numbered)
                 emit(numbered)
-                if numbered.action == "undo" or fault.fault in INSTANT or not numbered.nodes:
+                if numbered.action == "undo" or fault.fault in INSTANT or fault.is_permanent or not numbered.nodes:
                     manual.scope.cancel()
                 else:
                     crashed.update(one for one in numbered.processes if has_seen(numbered.evidence, one, "exited"))
@@ -133,11 +151,16 @@ class ManualFaults:
                     self._host.log("fault rejected: wrong token")
                     return
                 index = msgspec.json.decode(argument, type=int | None) if verb == b"undo" else None
-                fault = None if verb == b"undo" else _decode(argument if verb == b"detach" else request, topology)
+                if step := msgspec.json.decode(argument, type=Step) if verb == b"step" else None:
+                    self.steps(topology).check(step)
+                is_fault = verb not in (b"undo", b"step")
+                fault = _decode(argument if verb == b"detach" else request, topology) if is_fault else None
             except (msgspec.MsgspecError, SpecError, trio.BrokenResourceError) as error:
                 self._host.log("invalid fault", error=str(error))
                 return
-            if fault is None:
+            if step is not None:
+                await self._run_step(self.steps(topology), step, stream)
+            elif fault is None:
                 await self._respond(stream, await self._undo_and_wait(index))
             elif verb == b"detach":
                 await self._respond(stream, await self._detach(fault, detached))
@@ -154,6 +177,23 @@ class ManualFaults:
                 with to_send:
                     await self.run(fault, to_send.send_nowait, to_send.send_nowait)
                 running.cancel_scope.cancel()
+
+    async def _run_step(self, steps: ManualSteps, step: Step, stream: Stream) -> None:
+        """Run a step for as long as the client is connected. Its end is sent when the state file is up to date."""
+        to_send, events = trio.open_memory_channel[Event](inf)
+        seen: list[Event] = []
+
+        def on_event(event: Event) -> None:
+            (to_send.send_nowait if isinstance(event, StepBegin) else seen.append)(event)
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._send, events, stream)
+            with to_send:
+                async with background() as running:
+                    running.start_soon(self._cancel_at_end, stream, running.cancel_scope)
+                    await steps.run(step, on_event)
+                for event in seen[-1:]:
+                    to_send.send_nowait(event)
 
     async def _detach(self, fault: Fault, nursery: trio.Nursery) -> list[FaultEvent]:
         """Inject a fault and leave it in force. One without evidence is undone: a part of it may have worked."""
@@ -192,7 +232,7 @@ class ManualFaults:
             self._host.log("client of a manual fault disconnected")
         scope.cancel()
 
-    async def _send(self, events: trio.MemoryReceiveChannel[_Progress], stream: Stream) -> None:
+    async def _send(self, events: AsyncIterable[Event], stream: Stream) -> None:
         try:
             async for event in events:
                 await stream.send_all(msgspec.json.encode(event) + b"\n")

@@ -25,6 +25,7 @@ from ha.experiment.failures import unwrapped_errors
 from ha.experiment.liveness import wait_serving
 from ha.experiment.recording import Recording
 from ha.experiment.settling import Settler
+from ha.experiment.steps import StepRunner
 from ha.history import Operation
 from ha.history.result import ArrivalCounts, NodeRecord
 from ha.spec import Experiment, Scenario
@@ -33,8 +34,11 @@ from ha.spec.machines import machines
 from ha.spec.vocabulary import NetworkName
 from ha.system import NotReadyError, Running, StartFailedError, System, bring_up
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
-from ha.world import Host, World
+from ha.world import Host, Random, World
 from ha.world.real.machine_load import sample_timers
+
+_AFTER_FAILED_STEP_S = 3.0
+"""The run has failed, and half a repair may never become ready. A cluster that does serve is still checked."""
 
 
 class OpenWorld(Protocol):
@@ -126,6 +130,8 @@ class _Run:
         self._running = running
         self._supervisor = running.supervisor
         self._experiment = scenario.experiment
+        self._topology = scenario.topology
+        self._has_failed_step = False
         self._timeout_s = scenario.topology.timings.client_timeout
         self._recording = recording
         self._begin_faults = begin_faults
@@ -183,7 +189,7 @@ class _Run:
             nonlocal core_failed, end_s
             end_s = record.now_s()
             liveness = run.experiment.liveness
-            if liveness is not None:
+            if liveness is not None and not self._has_failed_step:
                 self._recording.phase("core")
                 await injector.heal(liveness.core)
                 core_failed = await wait_serving(liveness, self._running, host, record, timeout_s=self._timeout_s)
@@ -204,14 +210,24 @@ class _Run:
                 await Settler(run.experiment, injector, load, record, partial(self._recover, host)).run()
                 return record.now_s(), None
             faults, load_s = ([], inf) if run.is_steered else (run.experiment.faults, run.experiment.duration_s)
-            await injector.run(faults, load_s=load_s, afterwards=heal_core)
+            procedure = partial(self._run_steps, run) if run.experiment.steps else None
+            await injector.run(faults, load_s=load_s, afterwards=heal_core, procedure=procedure)
         return end_s, core_failed
+
+    async def _run_steps(self, run: ActiveRun) -> bool:
+        """Run the steps from a host of their own. Returns whether all succeeded."""
+        async with self._supervisor.world.client("steps", self._running.credentials) as host:
+            random = Random(host.random.getrandbits(64))
+            runner = StepRunner(self._running, self._topology, host, self._recording.log, random)
+            self._has_failed_step = not await runner.run_procedure(run.experiment, run.injector)
+        return not self._has_failed_step
 
     async def _recover(self, host: Host) -> str | None:
         """Wait until the cluster is ready again. Returns what is missing if it is not."""
         backoff_s = self._supervisor.backoff_max_s  # of a component that was killed repeatedly
+        timeout_s = _AFTER_FAILED_STEP_S if self._has_failed_step else self._running.ready_limit_s + backoff_s
         try:
-            await self._running.wait_ready(host, timeout_s=self._running.ready_limit_s + backoff_s)
+            await self._running.wait_ready(host, timeout_s=timeout_s)
         except NotReadyError as error:
             return str(error)
         return None

@@ -107,7 +107,7 @@ def _never_up(
     """Return scenario and observations for a cluster that never served: no faults, no load, not ready."""
     nodes, now_s = system.deploy(world, scenario.topology, "", []).supervisor.records(), recording.now_s()
     observed = Observed(nodes=nodes, ready_s=now_s, load_start_s=now_s, load_end_s=now_s, not_recovered=str(error))
-    undisturbed = msgspec.structs.replace(scenario.experiment, faults=[], expect=Expect(), liveness=None)
+    undisturbed = msgspec.structs.replace(scenario.experiment, faults=[], steps=[], expect=Expect(), liveness=None)
     return msgspec.structs.replace(scenario, experiment=undisturbed), observed
 
 

@@ -8,8 +8,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ha.spec import parse
-from ha.spec.model import Topology
+from ha.spec.model import Experiment, Topology
 from ha.spec.problems import Report
+from ha.spec.steps import Step
 from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import TimingsName
 
@@ -39,6 +40,17 @@ def complete_topology(topology: Topology, node: parse.Node, file: Path, report: 
 def complete_system(system: SystemSpec, file: Path, report: Report) -> Topology:
     """Return the topology of a system, with an absolute `here`."""
     return Topology.of_system(replace(system, here=_folder(system.here, file, "here", report)))
+
+
+def complete_steps(experiment: Experiment, file: Path, report: Report) -> Experiment:
+    """Return the experiment with absolute paths in its steps."""
+
+    def complete(i: int, step: Step) -> Step:
+        if step.step == "run":
+            return replace(step, here=_folder(step.here or ".", file, f"steps[{i}].here", report))
+        return replace(step, binary=step.binary and str(file.parent.absolute() / step.binary))
+
+    return replace(experiment, steps=[complete(i, step) for i, step in enumerate(experiment.steps)])
 
 
 def _folder(name: str, file: Path, field: str, report: Report) -> str:

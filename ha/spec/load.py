@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ha.spec import implied, parse, rules
+from ha.spec import implied, parse, rules, step_rules
 from ha.spec.benchmark_options import with_options
 from ha.spec.benchmarks import Benchmark
 from ha.spec.catalogue import resolve
@@ -145,6 +145,9 @@ def check_overridden(spec: Scenario, loaded: LoadedScenario) -> None:
     _check_topology(spec.topology, spec.world, report)
     experiment_problems, report = loaded.experiment.problems()
     rules.combination(spec.topology, spec.experiment, report)
+    step_rules.on_engine(spec.topology, spec.experiment, report)
+    if spec.world == "sim":
+        step_rules.simulated(spec.experiment, report)
     if spec.world == "real" and spec.topology.network == "loopback":
         rules.on_loopback(spec.experiment, report)
     other_problems, report = Part(loaded.given).problems()
@@ -320,7 +323,7 @@ class _FileLoader:
         """Check and keep the experiment in the field ``experiment``. Returns whether it is within the limits."""
         if not self._is_within_limits(experiment, "experiment"):
             return False
-        self._inline_experiment = with_manifests(experiment, self._path, self._problems, "experiment")
+        self._inline_experiment = self._with_paths(experiment, "experiment")
         prefix = "experiment."
         present = {field.removeprefix(prefix) for field in self._problems.lines if field.startswith(prefix)}
         rules.experiment(experiment, present, self._problems.within("experiment"))
@@ -336,7 +339,11 @@ class _FileLoader:
             topology = self._reference(name, Topology, f"topologies[{i}]")
             if topology is not None:
                 rules.combination(topology, experiment, report)
-        return with_manifests(experiment, self._path, self._problems, ROOT)
+        return self._with_paths(experiment, ROOT)
+
+    def _with_paths(self, experiment: Experiment, path: str) -> Experiment:
+        experiment = implied.complete_steps(experiment, self._path, self._problems.within(path))
+        return with_manifests(experiment, self._path, self._problems, path)
 
     def _is_within_limits(self, experiment: Experiment, path: str) -> bool:
         """Check the totals. This comes before the rules, which may list every injection of a fault."""
@@ -390,6 +397,8 @@ class _FileLoader:
         """Report in the file of the experiment what does not fit the topology."""
         if isinstance(file.experiment, Experiment):
             rules.combination(topology, experiment, self._problems.within("experiment"))
+            if file.world == "sim":
+                step_rules.simulated(experiment, self._problems.within("experiment"))
             return
         problems, report = Part(self._references["experiment"]).problems()
         rules.combination(topology, experiment, report)

@@ -11,14 +11,15 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
-from ha.spec import faults, operator_rules, system_rules
+from ha.spec import faults, operator_rules, step_rules, system_rules
 from ha.spec.durations import format_duration
 from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engines
 from ha.spec.expect import Bound
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
-from ha.spec.sites import SITE, check_sites
-from ha.spec.targets import NODE_NAME, Targets, count_taken, is_about_leader, is_fixed
+from ha.spec.sites import check_sites
+from ha.spec.target_rules import check_target
+from ha.spec.targets import Targets, count_taken, is_fixed
 from ha.spec.timings import Timings, nearest_preset
 from ha.spec.vocabulary import CLIENTS, Phase, SafetyChecker
 from ha.spec.workloads import SYSTEM_ONLY, WORKLOADS, check_measurable, check_on_kubernetes, check_workload_fields
@@ -142,6 +143,7 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
     for i, fault in enumerate(spec.faults):
         _check_schedule(spec, i, fault, present, report)
         faults.check_fields(fault, f"faults[{i}]", report)
+    step_rules.experiment(spec, report)
     for path, bound in _bounds(spec):
         _check_bound(path, bound, report)
     check_measurable(spec, report)
@@ -156,6 +158,8 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
 
 
 def _check_schedule(spec: Experiment, i: int, fault: Fault, present: Collection[str], report: Report) -> None:
+    if fault.after_step is not None:
+        return  # the load lasts until it has ended
     end = format_duration(spec.duration_s)
     if fault.at_s == 0 and fault.when is None:
         message = "found 0s" if f"faults[{i}].at" in present else "is missing"
@@ -167,7 +171,7 @@ def _check_schedule(spec: Experiment, i: int, fault: Fault, present: Collection[
     elif fault.for_s is not None and fault.at_s + fault.for_s > spec.duration_s:
         over = format_duration(fault.at_s + fault.for_s)
         report(f"faults[{i}].for", f"the fault would last until {over}", allowed=f"until the load ends at {end}")
-    if fault.every_s is None or fault.fault in faults.INSTANT:
+    if fault.every_s is None or fault.fault in faults.INSTANT or fault.is_permanent:
         return
     if fault.for_s is None:
         report(f"faults[{i}].for", "is missing: 'every' requires it")
@@ -218,8 +222,9 @@ def _check_bound(path: str, bound: Bound, report: Report) -> None:
 def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     """Report targets, workloads and expectations that the topology does not support."""
     operator_rules.check_has_api(topology, spec, report)
-    for i, fault in enumerate(spec.faults):
+    for i, fault in enumerate(step_rules.with_stand_ins(topology, spec)):
         _check_fault(topology, fault, f"faults[{i}]", report)
+    step_rules.combination(topology, spec, report)
     if topology.system is not None:
         system_rules.experiment(topology.system, spec, report)
         return
@@ -261,9 +266,9 @@ def manual_fault(topology: Topology, fault: Fault, report: Report) -> None:
 
 def _check_fault(topology: Topology, fault: Fault, path: str, report: Report) -> None:
     targets = Targets.of(topology)
-    _check_target(topology, targets, fault.target, f"{path}.target", report)
+    check_target(topology, targets, fault.target, f"{path}.target", report)
     if fault.source is not None and fault.source != _FROM_CLIENTS:
-        _check_target(topology, targets, fault.source, f"{path}.from", report)
+        check_target(topology, targets, fault.source, f"{path}.from", report)
     hit, others = targets.candidates(fault.target.select), _other_ends(targets, fault)
     faults.check_moment(fault, targets.components(targets.nodes), topology, path, report)
     faults.check_node_count(fault, targets.taken(fault.target), topology, path, report)
@@ -305,7 +310,7 @@ def hits_member_links(topology: Topology, spec: Experiment) -> bool:
     """Report whether a fault may hit a link between two etcd members."""
     targets = Targets.of(topology)
     members = set(targets.candidates("etcd"))
-    for fault in spec.faults:
+    for fault in step_rules.with_stand_ins(topology, spec):
         near = members.intersection(targets.candidates(fault.target.select))
         far = members.intersection(_other_ends(targets, fault))
         if faults.FAULT_KINDS[fault.fault].link and near and far and len(near | far) > 1:
@@ -348,45 +353,6 @@ def _check_needs_no_api(topology: Topology, spec: Experiment, report: Report) ->
     for phase in _PHASES_OF_API:
         if phase in spec.expect.recovery:
             report(f"expect.recovery.{phase}", message, allowed="raft_election, first_write")
-
-
-def _check_target(topology: Topology, targets: Targets, target: Target, path: str, report: Report) -> None:
-    """Report a target that selects no node or no process."""
-    roles, select = topology.node_roles, target.select
-    if select not in targets.selectors and select not in roles:
-        _report_unknown_target(topology, targets, select, path, report)
-        return
-    count, running = targets.count(select), targets.components(targets.candidates(select))
-    if not count:
-        report(path, f"topology {topology.name!r} has no {select}", allowed=", ".join(dict.fromkeys(roles.values())))
-    elif target.component is not None and target.component not in running:
-        message = f"{target.component} does not run on {select} of {topology.name!r}"
-        report(f"{path}.component", message, allowed=", ".join(running), near=nearest(target.component, running))
-    elif target.take == "minority" and count < 3:
-        allowed = "one, majority or all, or a topology with at least three of them"
-        report(f"{path}.take", f"{count} nodes have no minority", allowed=allowed)
-
-
-def _report_unknown_target(topology: Topology, targets: Targets, select: str, path: str, report: Report) -> None:
-    nodes, names = list(targets.nodes), targets.selectors
-    if select == CLIENTS:
-        report(path, "the clients can only be the other end of links", allowed="'from: clients', with any target")
-    elif select.startswith(SITE):
-        sites = [name for name in names if name.startswith(SITE)]
-        allowed = ", ".join(sites) or "a topology with sites"
-        report(path, f"topology {topology.name!r} has no {select}", allowed=allowed, near=nearest(select, sites))
-    elif topology.system is None and NODE_NAME.fullmatch(select):
-        message = f"topology {topology.name!r} has no node {select!r}"
-        report(path, message, allowed=", ".join(nodes), near=nearest(select, nodes))
-    elif topology.system is None:
-        allowed = ", ".join(names) + ", or the name of a node such as control-plane-1"
-        report(path, f"unknown target {select!r}", allowed=allowed, near=nearest(select, names))
-    elif is_about_leader(select) and topology.system.leader_role is None:
-        message = f"found {select!r}, but no role of {topology.name!r} has the probe 'leader'"
-        report(path, message, allowed=", ".join([*names, *nodes]))
-    else:
-        known = [*names, *nodes]
-        report(path, f"unknown target {select!r}", allowed=", ".join(known), near=nearest(select, known))
 
 
 # ---- a scenario
@@ -471,7 +437,8 @@ def wiped_majority(topology: Topology, fault: Fault) -> str | None:
     """Return what a fault does that wipes the disks of a majority, as the predicate of a sentence."""
     members = topology.count(topology.etcd_role)
     wiped = Targets.of(topology).taken(fault.target)
-    if fault.fault != "wipe-disk" or topology.system is not None or members - wiped >= members // 2 + 1:
+    comes_back_empty = fault.fault == "wipe-disk" and not fault.is_permanent
+    if not comes_back_empty or topology.system is not None or members - wiped >= members // 2 + 1:
         return None
     return (
         f"wipes the disks of {wiped} of {members} etcd members of {topology.name} at once. Without a majority that "

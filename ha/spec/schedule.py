@@ -79,7 +79,11 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     is_permanent: Annotated[bool, Meta(extra={"derived": True})] = False
     """``for: forever``. `for_s` is None then."""
     after_step: Annotated[
-        Name | None, Meta(description="The name of a step. `at` then counts from the end of that step, and may be 0s.")
+        Name | None,
+        Meta(
+            description="The name of a step. `at` then counts from the end of that step, and may be left out. The next "
+            "step waits until the fault has taken effect."
+        ),
     ] = None
     every_s: Annotated[
         Period | None,
@@ -132,6 +136,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     def occurrences_s(self, load_s: float) -> list[float]:
         """Return the times of all injections within a load of `load_s` seconds."""
+        if self.after_step is not None:
+            return [self.at_s]  # since the end of that step
         if self.every_s is None:
             return [self.at_s] if self.at_s < load_s else []
         return [self.at_s + i * self.every_s for i in range(ceil((load_s - self.at_s) / self.every_s))]

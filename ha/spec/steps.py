@@ -1,7 +1,7 @@
 """The steps of a repair: their fields, and what each one does and needs.
 
-`STEP_KINDS` serves the checks of a file (`ha.spec.step_rules`), the manual and the command line. `ha.chaos.steps` runs
-the steps.
+`STEP_KINDS` serves the checks of a file (`ha.spec.step_rules`), the manual and the command line.
+`ha.experiment.steps` runs the steps.
 """
 
 from __future__ import annotations
@@ -52,7 +52,10 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     ] = None
     bump_revision: Annotated[
         Annotated[int, Meta(ge=1, le=2**53)] | None,
-        Meta(description="restore-snapshot: add this to the revision, and mark all older revisions as compacted."),
+        Meta(
+            description="restore-snapshot: add this to the revision, and mark all older revisions as compacted. "
+            "run, with `restores`: what the command adds."
+        ),
     ] = None
     size_bytes: Annotated[
         Annotated[int, Meta(ge=1, le=FILL_BYTES_MAX)] | None,
@@ -68,8 +71,10 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             "that snapshot then count as the loss of the repair, not as violations."
         ),
     ] = None
-    here: Annotated[str, Meta(extra={"derived": True})] = ""
-    """run: the directory of the file that contains the step."""
+    here: Annotated[
+        str | None,
+        Meta(description="run: the folder in $HERE, relative to this file. Default: that of this file."),
+    ] = None
 
     @property
     def title(self) -> str:
@@ -117,7 +122,7 @@ STEP_KINDS: dict[StepName, StepKind] = {
         "that is on",
         "its exit status and its output",
         required=("run",),
-        optional=("target", "restores"),
+        optional=("target", "restores", "bump_revision", "here"),
         needs="nothing",
         on="nodes",
         real_only="it runs real programs",

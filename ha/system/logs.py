@@ -17,9 +17,9 @@ def log_end(world: World, node: str, process: str) -> str:
     starts = [part for part in _OWN_LINE.split(text)[::2] if part.strip()]
     if not starts:
         return f"\n    the log of {node} is empty"
-    lines = [_printable(line[:_LINE_CHARACTERS]) for line in starts[-1].rstrip().split("\n")[-_LOG_LINES:]]
+    lines = [printable(line[:_LINE_CHARACTERS]) for line in starts[-1].rstrip().split("\n")[-_LOG_LINES:]]
     return f"\n    the log of {node} ends with:" + "".join(f"\n      {line}" for line in lines)
 
 
-def _printable(line: str) -> str:
+def printable(line: str) -> str:
     return "".join(c if c.isprintable() or c == "\t" else ascii(c)[1:-1] for c in line.removesuffix("\r"))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ha.history import Event, Operation
@@ -53,6 +54,9 @@ class Running(Protocol):
         """
         ...
 
+    @property
+    def shell(self) -> Shell: ...
+
     async def wait_ready(self, host: Host, *, timeout_s: float, on_wait: Callable[[str], None] = ...) -> None:
         """Wait until all nodes that are on serve. See `poll_ready`."""
         ...
@@ -86,6 +90,21 @@ class Selection(Protocol):
 
     async def select(self, select: str) -> list[str]:
         """Return the nodes that are selected now: see `ha.spec.targets`. Raises NoLeaderSeenError."""
+        ...
+
+
+class Shell(Protocol):
+    """What a system adds for the commands of ``run`` steps."""
+
+    def prepare(self, node: str, disks: Path, private: Path, /) -> Mapping[str, str]:
+        """Return the variables of a command on a node. `disks`: the directory with the disks of its processes.
+
+        `private` is for files that end with the command. Its ``bin`` is first on the PATH.
+        """
+        ...
+
+    def snapshot_revision(self, file: Path) -> int:
+        """Return the revision of a snapshot of the store. Raises OSError, ValueError."""
         ...
 
 

@@ -58,6 +58,7 @@ class Supervisor:
         self._off = set(nodes)
         self._holds = dict.fromkeys(nodes, Holds())
         self._lost: dict[str, list[HoldKind]] = {}
+        self._stopped_pids: set[tuple[str, int]] = set()
 
     @property
     def lost(self) -> Collection[str]:
@@ -68,7 +69,7 @@ class Supervisor:
         return node in self.nodes and node not in self._off
 
     def lose(self, node: str, kind: HoldKind) -> None:
-        """Mark a node as lost. The fault has placed a hold of this kind on it, and will not release it."""
+        """Mark a node as lost. The fault places a hold of this kind on it, and will not release it."""
         self._lost.setdefault(node, []).append(kind)
         self._off.add(node)
 
@@ -87,7 +88,7 @@ class Supervisor:
         """Switch a node on. Returns its first process."""
         spec = self.nodes[node]
         process = await self.world.boot(node, spec.process, spec.program, spec.config)
-        if not self._holds[node].keep("down", None):  # else a fault has switched it off meanwhile
+        if not self._holds[node].keep("down", None) and node not in self._lost:  # else a fault has hit it meanwhile
             self._off.discard(node)
         return process
 
@@ -131,6 +132,15 @@ class Supervisor:
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         """Signal one process of a node, or all of them. See `World.signal`."""
         return await self.world.signal(node, signal, process=process)
+
+    async def expect_exits(self, node: str, process: str | None) -> None:
+        """Note that a step is about to end a process, or with None all of a node. Their exits are no crashes."""
+        pids = await self._pids(node, process)
+        self._stopped_pids |= {(node, pid) for pid in pids.values()}
+
+    def was_stopped(self, node: str, pid: int) -> bool:
+        """Report whether a step ended this process."""
+        return (node, pid) in self._stopped_pids
 
     def exit_cause(self, node: str, end: ProcessExit) -> str | None:  # noqa: ARG002  (for systems that override it)
         """Return the reaction of the system that ended a process. See `ha.history.ComponentExit.cause`."""

@@ -1,0 +1,88 @@
+"""Sets up kubectl and etcdctl for the commands of ``run`` steps. See `ha.system.protocols.Shell`."""
+
+from __future__ import annotations
+
+import os  # noqa: TID251  (commands run only in the real world)
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+from shlex import quote
+from typing import TYPE_CHECKING
+
+from ha.cluster.kubeconfig import kubeconfig
+from ha.cluster.ports import ETCD_CLIENT, ETCD_PEER
+from ha.etcd.backup import decode_backup
+from ha.etcd.bolt import DamagedDatabaseError
+from ha.etcd.data_directory import DATA_DIRECTORY
+from ha.world import Address, url
+
+if TYPE_CHECKING:
+    from ha.cluster.cluster import Cluster
+
+_TOOLS = ("etcdctl", "etcdutl", "kubectl")
+_ETCDCTL = """\
+#!/bin/sh
+for argument; do
+  case $argument in
+    --endpoints | --endpoints=*) unset ETCDCTL_ENDPOINTS ;;
+    --cacert | --cacert=*) unset ETCDCTL_CACERT ;;
+    --cert | --cert=*) unset ETCDCTL_CERT ;;
+    --key | --key=*) unset ETCDCTL_KEY ;;
+  esac
+done
+exec {executable} "$@"
+"""
+"""etcdctl rejects a flag whose variable is set as well. Runbooks use flags."""
+
+
+class Shell:
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+
+    def prepare(self, node: str, disks: Path, private: Path, /) -> Mapping[str, str]:
+        plan = self._cluster.plan
+        self._link_tools(private / "bin")
+        env = self._etcd_variables(node, disks)
+        if plan.endpoint is not None:
+            (private / "kubeconfig").write_text(kubeconfig(plan, "run"), encoding="utf-8")
+            env |= {"KUBECONFIG": str(private / "kubeconfig"), "KUBECACHEDIR": str(private / "cache")}
+        return env
+
+    def _link_tools(self, directory: Path) -> None:
+        """Prefer the tools that came with the programs of the cluster."""
+        topology = self._cluster.plan.topology
+        places = [topology.etcd.binary and str(Path(topology.etcd.binary).parent), topology.control_plane.directory]
+        path = os.pathsep.join([*filter(None, places), *os.get_exec_path()])
+        for name in _TOOLS:
+            if (found := shutil.which(name, path=path)) is None:
+                continue
+            if name == "etcdctl":
+                script = _ETCDCTL.format(executable=quote(str(Path(found).absolute())))
+                (directory / name).write_text(script, encoding="utf-8")
+                (directory / name).chmod(0o700)
+            else:
+                (directory / name).symlink_to(Path(found).absolute())
+
+    def _etcd_variables(self, node: str, disks: Path) -> dict[str, str]:
+        """The default endpoint is the member of the node, because a snapshot is saved from exactly one."""
+        cluster, plan = self._cluster, self._cluster.plan
+        tls = plan.certificates.admin.get(ETCD_CLIENT)
+        clients = {name: url(plan.members[name], tls) for name in plan.voters if not cluster.is_gone(name)}
+        peers = {name: url(Address(plan.addresses[name], ETCD_PEER), tls) for name in plan.members}
+        env = {
+            "ETCDCTL_ENDPOINTS": url(plan.members[node], tls) if node in peers else ",".join(clients.values()),
+            "ETCD_ENDPOINTS": ",".join(clients.values()),
+            "ETCD_INITIAL_CLUSTER": ",".join(f"{name}={peer}" for name, peer in peers.items()),
+            "ETCD_INITIAL_CLUSTER_TOKEN": plan.cluster_token,
+        }
+        if tls is not None:
+            env |= {"ETCDCTL_CACERT": tls.authority, "ETCDCTL_CERT": tls.certificate, "ETCDCTL_KEY": tls.key}
+        if node in peers:
+            env |= {"ETCD_DATA_DIR": str(disks / "etcd" / DATA_DIRECTORY), "ETCD_PEER_URL": peers[node]}
+        return env
+
+    def snapshot_revision(self, file: Path) -> int:
+        try:
+            return decode_backup(file.read_bytes()).revision
+        except DamagedDatabaseError as error:
+            raise ValueError(f"{file} is no snapshot of etcd: {error}") from error

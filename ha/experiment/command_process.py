@@ -1,0 +1,36 @@
+"""The process that runs the command of a step on a node. It ends as the command did, and takes its children along."""
+
+from __future__ import annotations
+
+import os  # noqa: TID251  (commands run only in the real world)
+from pathlib import Path
+
+import msgspec
+import trio
+
+from ha.world import Host
+from ha.world.real.namespaces.identity import become_ordinary_user
+from ha.world.real.process_tree import exit_like, open_process_tree
+
+PROGRAM = f"{__name__}:serve"
+
+
+class Config(msgspec.Struct, frozen=True, kw_only=True):
+    script: str
+    """The path of the file with the command. An argument could not hold a long one."""
+    env: dict[str, str]
+    directory: str
+    output: str
+    """The path of a named pipe."""
+    is_ordinary_user: bool
+    """Whether it runs as the same user as the programs of a System."""
+
+
+async def serve(_host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+    output = os.open(config.output, os.O_WRONLY)
+    if config.is_ordinary_user:
+        become_ordinary_user(config.env.get("HOME", "/"), private_shm=False)
+    task_status.started()
+    async with open_process_tree(config.env, Path(config.directory)) as tree:
+        status = await tree.wait(tree.start(["/bin/sh", "-e", config.script], output))
+    exit_like(status)

@@ -1,0 +1,60 @@
+"""Stops and starts nodes and components for steps, as ``systemctl`` does.
+
+A stop is a hold, like that of the fault `stop`. So it overlaps with faults by the same rules, and lasts until a start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ha.chaos import Victim
+from ha.concurrency import gather
+from ha.system import StepFailedError, Supervisor
+from ha.world import Evidence
+
+_GRACE_S = 3.0
+"""How long a process may take to exit before it is killed."""
+
+
+class Services:
+    """Both a stop and a start can be repeated. They raise StepFailedError and NotAttestedError."""
+
+    def __init__(self, supervisor: Supervisor) -> None:
+        self._supervisor = supervisor
+        self._stopped: list[Victim] = []
+
+    async def stop(self, victims: Sequence[Victim]) -> Evidence:
+        return dict(zip(map(str, victims), await gather(self._stop, victims), strict=True))
+
+    async def start(self, victims: Sequence[Victim]) -> Evidence:
+        return dict(zip(map(str, victims), await gather(self._start, victims), strict=True))
+
+    async def restart(self, victims: Sequence[Victim]) -> Evidence:
+        return {"stopped": await self.stop(victims), "started": await self.start(victims)}
+
+    async def _stop(self, victim: Victim) -> Evidence:
+        if victim in self._stopped:
+            return {"already": "stopped"}
+        self._stopped.append(victim)
+        await self._supervisor.hold("down", victim.node, victim.process)
+        await self._supervisor.expect_exits(victim.node, victim.process)
+        try:
+            return await self._supervisor.shut_down(victim.node, process=victim.process, grace_s=_GRACE_S)
+        except LookupError:
+            return {"already": "down"}
+
+    async def _start(self, victim: Victim) -> Evidence:
+        """The start of a node also ends the stops of its components."""
+        supervisor, node = self._supervisor, victim.node
+        was_running = {one.pid for one in await supervisor.world.processes(node)}
+        for stopped in [one for one in self._stopped if one.node == node and victim.process in (None, one.process)]:
+            self._stopped.remove(stopped)
+            await supervisor.release("down", node, stopped.process)
+        if victim.process is None and node in supervisor.lost:
+            await supervisor.bring_back(node)
+        if victim.process is None and not supervisor.is_on(node) and not supervisor.is_held(node, None):
+            await supervisor.boot(node)  # a machine that was added, and has never run
+        if supervisor.is_held(node, victim.process) or not supervisor.is_on(node):
+            raise StepFailedError(f"{victim} cannot start: a fault or another step keeps it down")
+        process = await supervisor.world.wait_started(node, victim.process or supervisor.nodes[node].process)
+        return {"already running" if process.pid in was_running else "running": {process.name: process.pid}}

@@ -1,0 +1,192 @@
+"""Runs the steps of a repair, one after the other.
+
+A step counts only when its effect was observed. One that fails, or takes longer than its timeout, ends the procedure:
+the steps after it rely on it, and would do damage that the experiment does not ask for.
+
+`stop`, `start`, `restart`, `wait` and `run` work on every system. All others come from `Running.steps`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+
+import trio
+from msgspec.structs import replace
+
+from ha.chaos import Injector, Victim, resolve
+from ha.chaos.injector import describe_target
+from ha.chaos.targets import WithoutLost
+from ha.experiment.output import Output
+from ha.experiment.services import Services
+from ha.history import StepBegin, StepEvent, StepOutcome
+from ha.spec import Experiment, Step, Target, Topology
+from ha.spec.durations import format_duration
+from ha.spec.steps import NEW, STEP_KINDS, target_of
+from ha.spec.targets import NODE_NAME, new_node
+from ha.system import EventLog, NoLeaderSeenError, NotReadyError, Running, StepCall, StepFailedError
+from ha.world import Evidence, Host, NotAttestedError, Random
+
+_WORLD_ERRORS = (NotAttestedError, NotReadyError, NoLeaderSeenError, LookupError, ValueError, OSError)
+"""What the world and the supervisor raise. Such a failure is never the refusal that a step may expect."""
+
+
+class _Progress:
+    """What a step has shown so far. It survives the cancellation of the step."""
+
+    def __init__(self) -> None:
+        self.nodes: list[str] = []
+        self.evidence: Evidence = {}
+        self.output = Output()
+        self.missing = ""
+
+    def wait_for(self, missing: str) -> None:
+        self.missing = missing
+
+
+class StepRunner:
+    """Runs steps on one system. `log` receives a `StepBegin` and a `StepEvent` for each."""
+
+    def __init__(self, running: Running, topology: Topology, host: Host, log: EventLog, random: Random) -> None:
+        self._running, self._supervisor = running, running.supervisor
+        self._topology, self._host, self._log, self._random = topology, host, log, random
+        self._view = WithoutLost(running.view(host), running.supervisor)
+        self._services = Services(running.supervisor)
+        self._count = 0
+
+    async def run_procedure(self, experiment: Experiment, injector: Injector) -> bool:
+        """Run all steps from the start of the load, and the faults that follow them. Returns whether all succeeded."""
+        start = trio.current_time()
+        for step in experiment.steps:
+            await trio.sleep_until(max(start + step.at_s, trio.current_time() + step.after_s))
+            await injector.wait_due()
+            if not (await self.run(step)).is_done:
+                return False
+            await injector.inject([fault for fault in experiment.faults if step.name and fault.after_step == step.name])
+        await injector.wait_ended()
+        await trio.sleep(2 * self._topology.timings.client_timeout)  # the checkers need requests after the repair
+        return True
+
+    async def run(self, step: Step) -> StepEvent:
+        """Run one step now. A cancellation is recorded as an interruption."""
+        index, self._count, target = self._count, self._count + 1, target_of(step)
+        at_s, described = self._log.now_s(), "" if target is None else describe_target(target)
+        name, command = step.name or "", step.run or ""
+        self._log.event(StepBegin(at_s=at_s, index=index, step=step.step, name=name, target=described, command=command))
+        progress = _Progress()
+        outcome: StepOutcome = "interrupted"
+        error: str | None = "it was interrupted"
+        try:
+            outcome, error = await self._attempt(step, progress)
+        finally:
+            event = StepEvent(
+                at_s=at_s,
+                took_s=self._log.now_s() - at_s,
+                index=index,
+                step=step.step,
+                name=name,
+                target=described,
+                command=command,
+                nodes=progress.nodes,
+                outcome=outcome,
+                evidence=dict(progress.evidence),
+                output=progress.output.text,
+                error=error,
+            )
+            self._log.event(event)
+        return event
+
+    async def _attempt(self, step: Step, progress: _Progress) -> tuple[StepOutcome, str | None]:
+        """Return the outcome of a step, and its error."""
+        timeout_s = step.timeout_s or self._running.ready_limit_s + self._supervisor.backoff_max_s
+        refusals: Sequence[BaseException] = ()
+        errors: Sequence[BaseException] = ()
+        with trio.move_on_after(timeout_s) as limit:
+            try:
+                progress.evidence = await self._perform(step, progress)
+            except* StepFailedError as group:
+                refusals = _leaves(group)
+            except* _WORLD_ERRORS as group:
+                errors = _leaves(group)
+        if limit.cancelled_caught:
+            missing = f": {progress.missing}" if progress.missing else ""
+            return "timeout", f"it did not end within {format_duration(timeout_s)}{missing}"
+        error = "; ".join(dict.fromkeys(str(one) or type(one).__name__ for one in (*refusals, *errors)))
+        if step.refused is None:
+            return ("failed", error) if error else ("ok", None)
+        if not errors and refusals and (step.refused in error or step.refused in progress.output.text):
+            return "refused", error
+        return "failed", f"it should be refused with {step.refused!r}, but {error or 'it succeeded'}"
+
+    async def _perform(self, step: Step, progress: _Progress) -> Evidence:
+        victims = await self._resolve(step, progress)
+        progress.nodes, progress.missing = [victim.node for victim in victims], ""
+        call = StepCall(self._host, self._log, step, progress.nodes, progress.wait_for, progress.output.write)
+        services = self._services
+        generic: dict[str, Callable[[StepCall], Awaitable[Evidence]]] = {
+            "stop": lambda _: services.stop(victims),
+            "start": lambda _: services.start(victims),
+            "restart": lambda _: services.restart(victims),
+            "wait": self._wait,
+            "run": self._run_command,
+        }
+        perform = generic.get(step.step) or self._running.steps.get(step.step)
+        if perform is None:
+            raise LookupError(f"this system has no step {step.step}")
+        evidence = await perform(call)
+        if not evidence:
+            raise NotAttestedError("nothing shows that it took effect")
+        return evidence
+
+    async def _resolve(self, step: Step, progress: _Progress) -> list[Victim]:
+        """Return the nodes or processes of a step. Waits for a leader. Raises LookupError."""
+        target, nodes = target_of(step), self._supervisor.nodes
+        if target is None:
+            on = [Victim(node) for node in nodes if self._supervisor.is_on(node)]
+            if step.step == "run" and not on:
+                raise LookupError("every node is off")
+            return on[:1] if step.step == "run" else []
+        if STEP_KINDS[step.step].adds and target.select == NEW:
+            return [Victim(new_node(self._topology, step, nodes))]
+        if self._topology.system is None and NODE_NAME.fullmatch(target.select):
+            if STEP_KINDS[step.step].adds:
+                return [Victim(target.select)]  # the cluster may not know the machine yet
+            if target.select not in nodes:
+                await self._view.select("etcd")  # reads the members again: a command may have added this one
+        victims = await self._wait_victims(target, progress)
+        if not victims:
+            raise LookupError(f"the target {describe_target(target)} matched no node")
+        if STEP_KINDS[step.step].single and victims[1:]:
+            raise LookupError(f"the target matched {', '.join(map(str, victims))}, but {step.step} takes one node")
+        return victims
+
+    async def _wait_victims(self, target: Target, progress: _Progress) -> list[Victim]:
+        while True:
+            try:
+                return await resolve(target, self._supervisor, self._view, self._random)
+            except NoLeaderSeenError as error:
+                progress.wait_for(str(error))
+
+    async def _wait(self, call: StepCall) -> Evidence:
+        await self._running.wait_ready(call.host, timeout_s=float("inf"), on_wait=call.waiting)
+        return {"ready": [node for node in self._supervisor.nodes if self._supervisor.is_on(node)]}
+
+    async def _run_command(self, call: StepCall) -> Evidence:
+        from ha.experiment.commands import run_command  # noqa: PLC0415  (it imports the real world)
+
+        return await run_command(self._running, self._topology, call, partial(self._control, call))
+
+    async def _control(self, call: StepCall, victim: Victim, action: str, *, is_forced: bool) -> Evidence:
+        """Do what a command asks of ``service``."""
+        services = self._services
+        evidence = await {"stop": services.stop, "start": services.start, "restart": services.restart}[action]([victim])
+        if not is_forced:
+            return evidence
+        step = replace(call.step, step="force-new-cluster", run=None)
+        return await self._running.steps[step.step](StepCall(call.host, call.log, step, [victim.node], call.waiting))
+
+
+def _leaves(error: BaseException) -> list[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
+        return [leaf for one in error.exceptions for leaf in _leaves(one)]
+    return [error]
