@@ -76,7 +76,7 @@ class _Converter:
             values |= {"for_s": None, "is_permanent": True}
         return _INVALID if values is None else type_.cls(**values)
 
-    def _convert(self, node: Node, type_: inspect.Type, path: str) -> Value:
+    def _convert(self, node: Node, type_: inspect.Type, path: str) -> Value:  # noqa: C901  (one case for each type)
         self._problems.lines.setdefault(path, node.line)
         if is_duration(type_):
             return self._duration(node, type_, path)
@@ -90,6 +90,8 @@ class _Converter:
                 value = self._string(node, plain, path)
             case inspect.LiteralType():
                 value = self._literal(node, plain, path)
+            case inspect.BoolType():
+                value = self._boolean(node, plain, path)
             case inspect.ListType():
                 value = self._list(node, plain, path)
             case inspect.DictType():
@@ -143,6 +145,10 @@ class _Converter:
         hint = "; put text that begins with a brace or contains ': ' in quotes" if isinstance(node, Mapping) else ""
         self._problems.report(path, f"found {node}{hint}", allowed='text, a number, or "" for an empty text')
         return _INVALID
+
+    def _boolean(self, node: Node, type_: inspect.BoolType, path: str) -> Value:
+        value = node.value if isinstance(node, Scalar) else None
+        return value if isinstance(value, bool) else self._wrong(node, type_, path)
 
     def _literal(self, node: Node, type_: inspect.LiteralType, path: str) -> Value:
         value = node.value if isinstance(node, Scalar) else None

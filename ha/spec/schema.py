@@ -78,8 +78,8 @@ def _type(declared: inspect.Type, definitions: dict[str, _Schema]) -> _Schema:
     if is_duration(declared):
         words = [{"const": word}] if (word := word_of(declared)) else []
         return {"anyOf": [{"type": "string", "pattern": f"^{PATTERN}$"}, {"const": 0}, *words]}
-    if is_text(declared):
-        return {"type": ["string", "number", "boolean"]}
+    if is_text(declared) or isinstance(plain, inspect.BoolType):
+        return {"type": ["string", "number", "boolean"] if is_text(declared) else "boolean"}
     if isinstance(plain, inspect.IntType | inspect.FloatType):
         limits = {"minimum": plain.ge, "exclusiveMinimum": plain.gt, "maximum": plain.le}
         noun = "integer" if isinstance(plain, inspect.IntType) else "number"

@@ -98,7 +98,7 @@ def describe_type(type_: inspect.Type) -> str:
         return f"lower-case letters, digits and inner hyphens, at most {plain.max_length} characters"
     if isinstance(plain, inspect.LiteralType):
         return "one of " + ", ".join(str(value) for value in plain.values)
-    return _describe_container(plain)
+    return "true or false" if isinstance(plain, inspect.BoolType) else _describe_container(plain)
 
 
 def _describe_container(plain: inspect.Type) -> str:
