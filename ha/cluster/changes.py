@@ -42,6 +42,7 @@ class ChangingCluster(Supervisor):
         self._followers: list[Callable[[], None]] = []
         self._components = {name: node.components for name, node in plan.nodes.items()}
         """All that each node ever had."""
+        self._retired: set[str] = set()
         self._applying = trio.Lock()
 
     def records(self) -> list[NodeRecord]:
@@ -52,10 +53,10 @@ class ChangingCluster(Supervisor):
         return node in self.lost or (node in self._off and not self.is_held(node, None) and self.plan.is_changeable)
 
     def surviving_plan(self) -> Plan:
-        """Return the plan without the members and API servers of the nodes that are off."""
+        """Return the plan with only the voters and API servers of the nodes that are on. Learners serve no hashes."""
         return msgspec.structs.replace(
             self.plan,
-            members={node: address for node, address in self.plan.members.items() if self.is_on(node)},
+            members={node: self.plan.members[node] for node in self.plan.voters if self.is_on(node)},
             api_servers={node: address for node, address in self.plan.api_servers.items() if self.is_on(node)},
         )
 
@@ -117,8 +118,18 @@ class ChangingCluster(Supervisor):
             await self.shut_down(node, process=component, grace_s=grace_period_s(self.plan.topology.timings))
 
     async def switch_off(self, node: str) -> None:
-        """Shut a node down. Its exits are no crashes."""
+        """Shut a node down until `switch_on`. Its exits are no crashes, and the end of a fault does not boot it."""
+        self._retired.add(node)
+        await self.hold("down", node, None)
         await self._stop(node, None)
+
+    async def switch_on(self, node: str) -> None:
+        """Boot a machine that a step has added."""
+        if node in self._retired:
+            self._retired.remove(node)
+            await self.release("down", node, None)
+        else:
+            await self._start_first(node)
 
     # --- members
 

@@ -13,6 +13,7 @@ import trio
 
 from ha.check.exits import FAILED_PROBE, REMOVED, STOPPED_BY_STEP
 from ha.cluster.apply import apply_manifests
+from ha.cluster.binaries import first_binary
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.changes import ChangingCluster, ServingMembers
 from ha.cluster.exit_causes import ExitCauses
@@ -114,6 +115,7 @@ def plan_cluster(
         topology,
         {node: world.address(node) for node in [*topology.node_roles, *spares]},
         spares=spares,
+        etcd_binary=first_binary(topology, experiments),
         cluster_token=f"ha-{name}",
         certificates=issue_certificates(world, topology, spares),
         service_subnet=world.shared_subnet,
@@ -251,6 +253,11 @@ class Cluster(ChangingCluster):
         """Describe the etcd members and API servers on these nodes that are not ready."""
         async with aclosing(_Clients(host, self.plan)) as clients:
             return await clients.unready(self.plan, nodes)
+
+    async def ejected(self, host: Host, nodes: Collection[str]) -> list[str]:
+        """Describe the API servers on these nodes that the load balancer does not use."""
+        async with aclosing(_Clients(host, self.plan)) as clients:
+            return await clients.ejected(nodes)
 
     async def _problems(self, host: Host, clients: _Clients) -> list[str]:
         """Describe what is not ready."""

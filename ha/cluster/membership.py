@@ -8,8 +8,7 @@ removed member may still serve an old list.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import aclosing
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 from urllib.parse import urlsplit
 
 from msgspec.structs import replace
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
     from ha.cluster.plan import Plan
 
 _TIMEOUT_S = 1.0
+_T = TypeVar("_T")
 
 
 class MemberQueries:
@@ -66,12 +66,6 @@ class MemberQueries:
         return self._clients[node]
 
 
-async def status_of(host: Host, plan: Plan, node: str) -> MemberStatus | None:
-    """Query the status of the member on a node. None: it did not respond."""
-    async with aclosing(Client(host.net, Address(plan.addresses[node], ETCD_CLIENT))) as client:
-        return await member_status(client, timeout_s=_TIMEOUT_S)
-
-
 def _has_majority(leader_id: str, members: Collection[Member], statuses: Collection[MemberStatus]) -> bool:
     voters = {str(member.id) for member in members if not member.is_learner}
     return len(voters & {status.member_id for status in statuses if status.leader_id == leader_id}) > len(voters) / 2
@@ -80,7 +74,7 @@ def _has_majority(leader_id: str, members: Collection[Member], statuses: Collect
 def by_name(plan: Plan, members: Sequence[Member]) -> dict[str, Member]:
     """Name each member after the machine in its peer URL. A member elsewhere is named after its id, as by etcdctl."""
     roles = plan.roles | plan.spares
-    nodes = {plan.addresses[node]: node for node, role in roles.items() if role in ("etcd", "control-plane")}
+    nodes = {plan.addresses[node]: node for node, role in roles.items() if role in ("etcd", plan.topology.etcd_role)}
     named: dict[str, Member] = {}
     for member in sorted(members, key=lambda member: not member.name):  # a machine is that of its started member
         node = next((nodes[host] for url in member.peer_urls if (host := urlsplit(url).hostname) in nodes), None)
@@ -94,23 +88,45 @@ def members_change(members: Mapping[str, Member], at_s: float) -> MembersChange:
 
 
 def with_machine(plan: Plan, node: str) -> Plan:
-    """Return the plan in which a spare machine is in use."""
+    """Return the plan in which a machine is in use."""
     if node not in plan.spares:
         return plan
-    role = plan.spares[node]
-    api_server = {node: Address(plan.addresses[node], API_SERVER)} if role == "control-plane" else {}
-    spares = {name: role for name, role in plan.spares.items() if name != node}
-    return replace(plan, roles=plan.roles | {node: role}, spares=spares, api_servers=plan.api_servers | api_server)
+    return replace(plan, roles=plan.roles | {node: plan.spares[node]}, spares=_without(plan.spares, node))
+
+
+def with_api_server(plan: Plan, node: str) -> Plan:
+    """Return the plan in which a machine runs the control plane, but is no backend yet."""
+    api_servers = plan.api_servers | {node: Address(plan.addresses[node], API_SERVER)}
+    return replace(with_machine(plan, node), api_servers=api_servers, unbalanced=(*plan.unbalanced, node))
+
+
+def without_machine(plan: Plan, node: str) -> Plan:
+    """Return the plan in which a machine without a member is spare again."""
+    return replace(
+        plan,
+        roles=_without(plan.roles, node),
+        spares=plan.spares | {node: plan.roles[node]},
+        api_servers=_without(plan.api_servers, node),
+        member_settings=_without(plan.member_settings, node),
+        unbalanced=tuple(name for name in plan.unbalanced if name != node),
+    )
+
+
+def _without(by_node: Mapping[str, _T], node: str) -> dict[str, _T]:
+    return {name: value for name, value in by_node.items() if name != node}
 
 
 def with_members(plan: Plan, members: Mapping[str, Member]) -> Plan:
     """Return the plan with these members. An added member joins with an empty disk, and others keep their settings."""
     nodes = [node for node in plan.addresses if node in members]
     settings = dict(plan.member_settings)
+    binary = next((settings[node].binary for node in plan.voters if node in settings), None)
     for node in nodes:
         if node not in plan.members:
             plan = with_machine(plan, node)
-            settings[node] = MemberSettings(initial_cluster=tuple(nodes), initial_cluster_state="existing")
+            settings[node] = MemberSettings(
+                initial_cluster=tuple(nodes), initial_cluster_state="existing", binary=binary
+            )
     return replace(
         plan,
         members={node: Address(plan.addresses[node], ETCD_CLIENT) for node in nodes},

@@ -79,6 +79,13 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """The members that each API server uses."""
     chosen_members: tuple[str, ...] = ()
     """The members that ``use-members`` has chosen for all API servers."""
+    unbalanced: tuple[str, ...] = ()
+    """The API servers that are starting or leaving, and so are no backends."""
+
+    @property
+    def backends(self) -> dict[str, Address]:
+        """The API servers behind the load balancer."""
+        return {node: address for node, address in self.api_servers.items() if node not in self.unbalanced}
 
     @property
     def voters(self) -> list[str]:
@@ -158,6 +165,7 @@ def plan(
     service_subnet: str = "",
     programs: Engine[Plan] | None = None,
     spares: Mapping[str, Role] | None = None,
+    etcd_binary: str | None = None,
 ) -> Plan:
     """Plan a cluster. `addresses` are by node name. Without `certificates` the cluster is insecure.
 
@@ -165,6 +173,7 @@ def plan(
     `disk_faults`: faults may hit the disks of etcd members. Then the syncs of real members are intercepted.
     `programs`: launches the programs of the topology, if it has any.
     `spares`: see `ha.spec.machines`. With spare machines, the plan follows the members that the store reports.
+    `etcd_binary`: the executable with which real members start, instead of that of the topology.
     """
     assert programs is not None or not topology.programs, "`ha.cluster.system.deploy` supplies it"
     roles = topology.kubernetes_roles
@@ -182,7 +191,9 @@ def plan(
         spares=dict(spares or {}),
         is_changeable=bool(spares),
         programs=programs,
-        member_settings=dict.fromkeys(etcd_hosts, MemberSettings(initial_cluster=tuple(etcd_hosts))),
+        member_settings=dict.fromkeys(
+            etcd_hosts, MemberSettings(initial_cluster=tuple(etcd_hosts), binary=etcd_binary)
+        ),
         addresses=addresses,
         cluster_token=cluster_token,
         service_subnet=service_subnet,

@@ -9,6 +9,8 @@ ETCD_CLIENT = 2379
 ETCD_PEER = 2380
 ETCD_METRICS = 2381
 """Where a real member answers probes, without TLS."""
+ETCD_FORCED = 12379
+"""Where a member serves while it has ``--force-new-cluster``, so that only the operator reaches it."""
 ETCD_BEHIND_RELAY = 12380
 """Where a real member accepts its peers when a relay is in front of it."""
 KUBE_PROXY = 10256

@@ -50,7 +50,7 @@ def check_fields(step: Step, path: str, report: Report) -> None:
             report(f"{path}.{name}", f"{step.step} does not take {name!r}", allowed=", ".join((*own, *COMMON_FIELDS)))
     if step.run is not None and not step.run.strip():
         report(f"{path}.run", "found an empty command", allowed="a shell command")
-    for name in ("run", "restores", "binary"):
+    for name in ("run", "restores", "binary", "from_binary"):
         if "\0" in (getattr(step, name) or ""):
             report(f"{path}.{name}", "found a NUL character", allowed="text without it")
     if step.step == "run" and step.bump_revision is not None and step.restores is None:
@@ -223,8 +223,6 @@ def on_engine(topology: Topology, spec: Experiment, report: Report) -> None:
         if not (engine.is_real or engine.has_own_raft or STEP_KINDS[step.step].stock):
             message = f"the engine {engine.name} does not support {step.step}"
             report(f"steps[{i}].step", message, allowed="--engine pysyncobj or --engine etcd")
-        elif step.binary is not None and not engine.is_real:
-            report(f"steps[{i}].binary", f"the engine {engine.name} has no executable", allowed="--engine etcd")
 
 
 # ---- by hand

@@ -47,6 +47,9 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     joins_as: Annotated[
         Literal["voter", "learner"] | None, Meta(description="add-member: how the member joins. Default: voter.")
     ] = field(name="as", default=None)
+    start: Annotated[
+        bool | None, Meta(description="add-member: false only registers the member. The step start can start it later.")
+    ] = None
     snapshot: Annotated[
         Name | None, Meta(description="restore-snapshot: the name of a save-snapshot step. Default: the latest one.")
     ] = None
@@ -62,8 +65,20 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         Meta(description="fill-store: the total size of the values. Default: fill the quota, which may be 1 GiB."),
     ] = field(name="bytes", default=None)
     binary: Annotated[
-        Annotated[str, Meta(min_length=1)] | None, Meta(description="change-binary: the executable of etcd.")
+        Annotated[str, Meta(min_length=1)] | None,
+        Meta(
+            description="change-binary: the executable of etcd. A path relative to this file, an installed version "
+            "such as 3.5 or 3.5.16, newest, or previous: the installed version before the newest."
+        ),
     ] = None
+    from_binary: Annotated[
+        Annotated[str, Meta(min_length=1)] | None,
+        Meta(
+            description="change-binary: the executable with which all members start the run, in the same form as "
+            "`binary`. previous: the version before `binary`, or the same if none is installed. Default: that of the "
+            "topology."
+        ),
+    ] = field(name="from", default=None)
     restores: Annotated[
         Annotated[str, Meta(min_length=1)] | None,
         Meta(
@@ -146,7 +161,7 @@ STEP_KINDS: dict[StepName, StepKind] = {
     "add-member": StepKind(
         "`etcdctl member add`, and then starts the member with an empty disk",
         "the list of members, and the status of the new one",
-        optional=("target", "as"),
+        optional=("target", "as", "start"),
         default_target=NEW,
         adds=True,
     ),
@@ -161,15 +176,16 @@ STEP_KINDS: dict[StepName, StepKind] = {
         "`etcdctl move-leader`: makes the target the leader", "the new leader", required=_TARGET, single=True
     ),
     "force-new-cluster": StepKind(
-        "restarts one member with `--force-new-cluster`, so that it is the only one",
+        "stops all members, and restarts one with `--force-new-cluster`, so that it is the only one",
         "the list of members, and the revision",
         required=_TARGET,
         single=True,
     ),
     "use-members": StepKind(
-        "points the API servers at the members of the target",
+        "points the API servers at the members of the target, one after the other. Without a target, at the voters on "
+        "nodes of role etcd",
         "the restarted API servers",
-        required=_TARGET,
+        optional=_TARGET,
         needs="control-plane",
     ),
     "add-control-plane": StepKind(
@@ -189,10 +205,12 @@ STEP_KINDS: dict[StepName, StepKind] = {
         on="control-planes",
     ),
     "change-binary": StepKind(
-        "restarts members with another executable of etcd",
+        "restarts one member after the other with another executable of etcd, the leader last. The embedded store only "
+        "restarts",
         "the version that each member reports",
-        required=("target", "binary"),
-        real_only="it runs real programs",
+        required=("binary",),
+        optional=("target", "from"),
+        default_target="etcd",
     ),
     "save-snapshot": StepKind(
         "`etcdctl snapshot save`",

@@ -65,7 +65,7 @@ def _config(plan: Plan, node: str) -> balancer.Config:
     config = balancer.Config(
         port=API_SERVER,
         stats_port=LOAD_BALANCER_STATS,
-        backends={name: str(backend) for name, backend in plan.api_servers.items()},
+        backends={name: str(backend) for name, backend in plan.backends.items()},
         check_tls=plan.certificates.of(node, "load-balancer"),
         check_interval_s=interval_s,
         check_timeout_s=max(interval_s, TIMEOUT_MIN_S),

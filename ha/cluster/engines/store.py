@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 
-from ha.cluster.ports import ETCD_CLIENT, ETCD_METRICS, ETCD_PEER
+from ha.cluster.ports import ETCD_CLIENT, ETCD_FORCED, ETCD_METRICS, ETCD_PEER
 from ha.cluster.view import MemberStatus, exact_status
 from ha.etcd import member, peer_relay, real_etcd
 from ha.http import Client
@@ -37,7 +37,7 @@ class Store(Engine["Plan"]):
         is_hardened = plan.topology.is_hardened or etcd.engine != "pysyncobj"  # stock PySyncObj has one behaviour
         config = member.Config(
             **_common(plan, node),
-            client_urls=_initial_cluster(plan, node, ETCD_CLIENT),
+            client_urls=_initial_cluster(plan, node, ETCD_CLIENT) | {node: _client_address(plan, node)},
             engine=etcd.engine,
             reads=etcd.reads,
             snapshot_every=etcd.snapshot_count,
@@ -62,7 +62,7 @@ class RealEtcd(Store):
         config = real_etcd.Config(
             **_common(plan, node),
             binary=plan.member_settings[node].binary or etcd.binary,
-            client_url=f"{plan.addresses[node]}:{ETCD_CLIENT}",
+            client_url=_client_address(plan, node),
             metrics_url=None if plan.topology.is_hardened else f"{plan.addresses[node]}:{ETCD_METRICS}",
             listen_peer=None if behind_relay is None else str(behind_relay),
             snapshot_count=etcd.snapshot_count,
@@ -77,6 +77,10 @@ class RealEtcd(Store):
 
     async def exact_status(self, client: Client, status: MemberStatus, *, timeout_s: float) -> MemberStatus | None:
         return await exact_status(client, status, timeout_s=timeout_s)
+
+
+def _client_address(plan: Plan, node: str) -> str:
+    return f"{plan.addresses[node]}:{ETCD_FORCED if plan.member_settings[node].force_new_cluster else ETCD_CLIENT}"
 
 
 def _initial_cluster(plan: Plan, node: str, port: int) -> dict[str, str]:

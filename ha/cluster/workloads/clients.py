@@ -137,14 +137,23 @@ class ApiClient(Connection):
 
 
 class StoreClient(Connection):
-    """A client of one etcd member. It stays with that member, so deposed and isolated leaders get requests as well."""
+    """A client of one etcd member. It stays with that member, so deposed and isolated leaders get requests as well.
 
-    def __init__(self, context: Context, number: int, member: str, server: Address) -> None:
+    It moves to another one when its member leaves `members`, because it was lost or removed.
+    """
+
+    def __init__(
+        self, context: Context, number: int, member: str, server: Address, members: Mapping[str, Address] | None = None
+    ) -> None:
         super().__init__(context, number, server)
         self.member = member
+        self._members = {member: server} if members is None else members
 
     async def invoke(self, request: StoreRequest) -> Operation:
         """Perform one operation and record it."""
+        if self.member not in self._members:
+            self.member, self._server = list(self._members.items())[self.number % len(self._members)]
+            await self.disconnect()
         key, type_ = store_calls.key_of(request), store_calls.type_of(request)
         call = StoreCall(member=self.member, request=request)
         begun = self._begin(type_, key, store=call)

@@ -42,7 +42,7 @@ class ClusterContext(Context):
     def store_client(self, number: int) -> StoreClient:
         """Return a new client of an etcd member. Consecutive numbers get consecutive members."""
         member = list(self.members)[number % len(self.members)]
-        return StoreClient(self, number, member, self.members[member])
+        return StoreClient(self, number, member, self.members[member], self.members)
 
     @property
     def endpoint(self) -> Address:

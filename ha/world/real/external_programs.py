@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import sysconfig
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -87,6 +88,15 @@ def find_program(name: str, binary: str | None = None, version: str | None = Non
     if others := cached_programs(name):
         message += f", only {', '.join(others)}"
     raise ExternalProgramError(message, _advice(name, version))
+
+
+def installed_programs(name: str) -> list[ExternalProgram]:
+    """Return all usable executables of a program, in the order of the search."""
+    found = []
+    for path in _candidates(name, None):
+        with suppress(ExternalProgramError):  # too old, or broken
+            found.append(_inspect(name, path, None))
+    return found
 
 
 def cache_directory() -> Path:

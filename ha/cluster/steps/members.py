@@ -1,0 +1,263 @@
+"""The steps that change the members of the store, as etcd's documentation of runtime reconfiguration describes them."""
+
+from __future__ import annotations
+
+from contextlib import aclosing, nullcontext
+from typing import TYPE_CHECKING
+
+import trio
+from msgspec.structs import replace
+
+from ha.cluster.binaries import find_binary
+from ha.cluster.membership import by_name, with_members, with_settings
+from ha.cluster.ports import ETCD_CLIENT, ETCD_FORCED, ETCD_PEER
+from ha.cluster.steps.control_planes import start_control_plane
+from ha.cluster.steps.operator import (
+    QUERY_TIMEOUT_S,
+    Members,
+    change_members,
+    current_members,
+    describe,
+    newest_revision,
+    retry_later,
+    running_voters,
+    status_of,
+    store_client,
+    update_api_servers,
+    wait_api_server,
+    wait_member,
+    wait_until,
+)
+from ha.etcd.api import Member
+from ha.etcd.client import EtcdClient
+from ha.etcd.errors import MEMBER_NOT_FOUND, EtcdError
+from ha.history import Rollback
+from ha.spec.engines import engine_of
+from ha.spec.problems import SpecError
+from ha.system import StepCall, StepFailedError
+from ha.system.logs import log_end
+from ha.world import Address, Evidence, url, with_tls
+
+if TYPE_CHECKING:
+    from ha.cluster.cluster import Cluster
+
+
+async def add_member(cluster: Cluster, call: StepCall) -> Evidence:
+    is_learner, starts = call.step.joins_as == "learner", call.step.start is not False
+    evidence: dict[str, object] = {}
+    for node in call.nodes:
+        evidence |= await join(cluster, call, node, is_learner=is_learner, starts=starts)
+        if starts and not is_learner:
+            evidence |= await _use_voter(cluster, call, node)
+    return {"members": describe(cluster.members), **evidence}
+
+
+async def join(cluster: Cluster, call: StepCall, node: str, *, is_learner: bool, starts: bool = True) -> Evidence:
+    """Add a member with an empty disk. If it `starts`, wait until it has caught up."""
+    _check_host(cluster, node, starts=starts, is_member=node in await current_members(cluster, call))
+    peer_url = url(Address(cluster.plan.addresses[node], ETCD_PEER), cluster.credentials.get(ETCD_CLIENT))
+    revision = await newest_revision(cluster, call)
+
+    async def request(client: EtcdClient) -> list[Member]:
+        return (await client.member_add(peer_url, is_learner=is_learner)).members
+
+    async with cluster.members_lock:
+        members = await change_members(cluster, call, f"adding {node}", request, lambda listed: node in listed)
+        async with cluster.stopped([node], "etcd") if node in cluster.nodes else nullcontext():
+            disk = cluster.disk(node, "etcd")
+            for name in disk.list():
+                disk.remove(name)
+            await cluster.adopt(members)
+    if not starts:
+        return {node: {"id": f"{members[node].id:x}", "started": "no"}}
+    if not cluster.is_on(node):
+        await cluster.switch_on(node)
+    status = await wait_member(cluster, call, node, revision)
+    return {node: {"id": f"{members[node].id:x}", "revision": status.revision}}
+
+
+def _check_host(cluster: Cluster, node: str, *, starts: bool, is_member: bool) -> None:
+    """Raise StepFailedError if a new member cannot use a node. That it is a member already is for etcd to refuse."""
+    plan = cluster.plan
+    if (plan.roles | plan.spares).get(node) not in ("etcd", plan.topology.etcd_role):
+        raise StepFailedError(f"{node} is no machine for an etcd member")
+    if node in cluster.lost:
+        raise StepFailedError(f"{node} is lost: use a new machine, or start this one first")
+    if node in plan.roles and not is_member:
+        is_down = cluster.is_held(node, "etcd")
+        if starts and is_down:
+            raise StepFailedError(f"etcd on {node} is stopped: add the member with 'start: false', and then start it")
+        if not starts and not is_down and cluster.is_on(node):
+            raise StepFailedError(f"the kubelet on {node} would start the member at once: stop the node first")
+
+
+async def promote_member(cluster: Cluster, call: StepCall) -> Evidence:
+    evidence: dict[str, object] = {}
+    for node in call.nodes:
+        await promote(cluster, call, node)
+        evidence |= await _use_voter(cluster, call, node)
+    return {"members": describe(cluster.members), **evidence}
+
+
+async def promote(cluster: Cluster, call: StepCall, node: str) -> None:
+    member_id = await _member_id(cluster, call, node)
+    async with cluster.members_lock:
+        members = await change_members(
+            cluster,
+            call,
+            f"promoting {node}",
+            lambda client: client.member_promote(member_id),
+            lambda listed: node in listed and not listed[node].is_learner,
+        )
+        await cluster.adopt(members)
+
+
+async def _use_voter(cluster: Cluster, call: StepCall, node: str) -> Evidence:
+    """Let the API servers use a new voter. On a new control-plane node, also start the control plane."""
+    if cluster.plan.chosen_members:
+        await cluster.reconfigure(replace(cluster.plan, chosen_members=(*cluster.plan.chosen_members, node)))
+    if cluster.plan.roles[node] == "control-plane" and node not in cluster.plan.backends:
+        await start_control_plane(cluster, call, node)
+    return await update_api_servers(cluster, call)
+
+
+async def remove_member(cluster: Cluster, call: StepCall) -> Evidence:
+    for node in call.nodes:
+        await remove(cluster, call, node)
+    return {"members": describe(cluster.members), **await update_api_servers(cluster, call, only_stranded=True)}
+
+
+async def remove(cluster: Cluster, call: StepCall, node: str) -> None:
+    """Remove a member, and then its static pod."""
+    member_id = await _member_id(cluster, call, node)
+    async with cluster.members_lock:
+        members = await change_members(
+            cluster,
+            call,
+            f"removing {node}",
+            lambda client: client.member_remove(member_id),
+            lambda listed: node not in listed,
+            avoid=node,
+        )
+        plan = with_members(cluster.plan, members)
+        settings = {name: one for name, one in plan.member_settings.items() if name != node}
+        await cluster.adopt(members, replace(plan, member_settings=settings))
+
+
+async def _member_id(cluster: Cluster, call: StepCall, node: str) -> int:
+    members = await current_members(cluster, call)
+    if node not in members:
+        raise StepFailedError(f"{node}: {MEMBER_NOT_FOUND.message}. The members are {', '.join(sorted(members))}")
+    return members[node].id
+
+
+async def move_leader(cluster: Cluster, call: StepCall) -> Evidence:
+    (node,) = call.nodes
+    member_id, first = await _member_id(cluster, call, node), None
+    while True:
+        statuses = {name: await status_of(cluster, call, name) for name in running_voters(cluster)}
+        terms = {name: one.raft_term for name, one in statuses.items() if one and one.leader == one.member_id}
+        leader = max(terms, key=terms.__getitem__, default=None)
+        first = first or leader
+        if leader == node:
+            return {"leader": {"before": first, "after": node, "term": terms[node]}}
+        if leader is None:
+            call.waiting("no member is the leader")
+            await trio.sleep(QUERY_TIMEOUT_S / 10)
+            continue
+        try:
+            async with aclosing(store_client(cluster, call, [leader])) as client:
+                await client.move_leader(cluster.plan.members[leader], member_id)
+        except EtcdError as error:
+            await retry_later(call, f"moving the leader from {leader} to {node}", error)
+
+
+async def force_new_cluster(cluster: Cluster, call: StepCall) -> Evidence:
+    """Restart one member as the only one, and remove the static pods of the others.
+
+    With the flag, the member serves on a port that no client uses. So its revision is exactly what it has kept. It then
+    restarts without the flag, which would otherwise remove all later members at each start.
+    """
+    (node,) = call.nodes
+    if node not in running_voters(cluster):
+        raise StepFailedError(f"{node} has no voting member that can run")
+    async with cluster.members_lock:
+        others = cluster.plan.member_settings.keys() - {node}
+        try:
+            async with cluster.stopped(list(cluster.plan.member_settings), "etcd"):
+                stopped_s, plan = call.log.now_s(), cluster.plan
+                alone = replace(plan, member_settings={node: plan.member_settings[node]})
+                await cluster.reconfigure(with_settings(alone, node, force_new_cluster=True))
+            members, revision = await _wait_alone(cluster, call, node)
+            until_s = call.log.now_s()
+            call.log.event(Rollback(at_s=stopped_s, until_s=until_s, cause=call.step.step, kept_revision=revision))
+            await cluster.adopt(members)
+        finally:
+            with trio.CancelScope(shield=True):
+                await cluster.reconfigure(with_settings(cluster.plan, node, force_new_cluster=False))
+    await wait_member(cluster, call, node, revision)
+    restarted = await update_api_servers(cluster, call, only_stranded=True)
+    return {"members": describe(members), node: {"revision": revision}, "removed": sorted(others), **restarted}
+
+
+async def _wait_alone(cluster: Cluster, call: StepCall, node: str) -> tuple[Members, int]:
+    """Wait until a member with ``--force-new-cluster`` serves a consistent read. Returns its members and revision."""
+    net = with_tls(call.host.net, cluster.credentials.get(ETCD_CLIENT))
+    members: Members = {}
+    revision = 0
+
+    async def problem() -> str:
+        nonlocal members, revision
+        try:
+            revision = (await client.range(b"ha", count_only=True)).revision
+            members = by_name(cluster.plan, await client.member_list())
+        except EtcdError as error:
+            return f"the member on {node} does not serve: {error}"
+        return "" if list(members) == [node] else f"the member on {node} still lists {', '.join(members)}"
+
+    address = Address(cluster.plan.addresses[node], ETCD_FORCED)
+    async with aclosing(EtcdClient(net, [address], timeout_s=QUERY_TIMEOUT_S)) as client:
+        await wait_until(call, problem, log=lambda: log_end(cluster.world, node, "etcd"))
+    return members, revision
+
+
+async def use_members(cluster: Cluster, call: StepCall) -> Evidence:
+    await cluster.refresh_members(call.host)
+    plan = cluster.plan
+    chosen = call.nodes or [node for node in plan.voters if plan.roles[node] == "etcd"]
+    if not chosen:
+        raise StepFailedError("no voter runs on a node of role etcd: add one first, or give the step a target")
+    if others := [node for node in chosen if node not in plan.voters]:
+        raise StepFailedError(f"{others[0]} has no voting member. The voters are {', '.join(plan.voters)}")
+    await cluster.reconfigure(replace(plan, chosen_members=tuple(chosen)))
+    return {"used": list(chosen), **await update_api_servers(cluster, call)}
+
+
+async def change_binary(cluster: Cluster, call: StepCall) -> Evidence:
+    """Restart one member after the other, the leader last. Each must catch up before the next one stops."""
+    assert call.step.binary is not None, "ha.spec requires it"
+    binary = None
+    if engine_of(cluster.plan.topology, "etcd").is_real:
+        try:
+            binary = (await trio.to_thread.run_sync(find_binary, cluster.plan.topology, call.step)).path
+        except SpecError as error:
+            raise StepFailedError(str(error)) from error
+    for node in call.nodes:
+        await _member_id(cluster, call, node)
+        if not cluster.is_on(node) or cluster.is_held(node, "etcd"):
+            raise StepFailedError(f"the member on {node} does not run")
+    before = {node: await wait_member(cluster, call, node) for node in call.nodes}
+    evidence: dict[str, object] = {}
+    for node in sorted(before, key=lambda node: before[node].leader == before[node].member_id):
+        revision = await newest_revision(cluster, call)
+        async with cluster.stopped([node], "etcd"):
+            await cluster.reconfigure(with_settings(cluster.plan, node, binary=binary))
+        after = await wait_member(cluster, call, node, revision)
+        if node in cluster.plan.api_servers and not cluster.is_held(node, "kube-apiserver"):
+            await wait_api_server(cluster, call, node)
+        evidence[node] = {"before": before[node].version, "after": after.version}
+    if binary is None:
+        evidence["note"] = "only a restart: the embedded store has one version"
+    elif all(one["before"] == one["after"] for one in evidence.values() if isinstance(one, dict)):
+        evidence["note"] = "only a restart: the version is the same. `ha install etcd=VERSION` adds another"
+    return evidence

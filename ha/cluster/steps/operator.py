@@ -1,0 +1,187 @@
+"""What the steps for members and nodes share: requests with retries, and waiting for their effects.
+
+An operator repeats a command that etcd refuses only for the moment. So do these steps, until their timeout. A refusal
+that the step expects ends it at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from contextlib import aclosing
+from typing import TYPE_CHECKING, TypeAlias
+
+import trio
+from msgspec.structs import replace
+
+from ha.cluster.membership import MemberQueries, by_name, with_current_etcd_servers
+from ha.cluster.ports import ETCD_CLIENT
+from ha.cluster.view import is_api_server_ready
+from ha.etcd import errors
+from ha.etcd.api import Member
+from ha.etcd.client import EtcdClient
+from ha.etcd.errors import EtcdError, EtcdUnavailableError
+from ha.etcd.responses import StatusResponse
+from ha.http import Client
+from ha.system import StepCall, StepFailedError
+from ha.system.logs import log_end
+from ha.world import Address, Evidence
+
+if TYPE_CHECKING:
+    from ha.cluster.cluster import Cluster
+
+Members: TypeAlias = Mapping[str, Member]
+
+POLL_S = 0.1
+QUERY_TIMEOUT_S = 1.0
+_RETRY_S = 0.25
+_TRANSIENT = {one.message for one in (errors.UNHEALTHY, errors.LEARNER_NOT_READY, errors.NOT_LEADER)}
+
+
+async def wait_until(call: StepCall, problem: Callable[[], Awaitable[str]], *, log: Callable[[], str] = str) -> None:
+    """Wait until `problem` returns an empty string. `log` returns a text that explains a timeout."""
+    missing = ""
+    try:
+        while missing := await problem():
+            call.waiting(missing)
+            await trio.sleep(POLL_S)
+    except trio.Cancelled:
+        if missing:
+            call.waiting(missing + log())
+        raise
+
+
+async def retry_later(call: StepCall, what: str, error: EtcdError) -> None:
+    """Pause before a request is repeated. Raises StepFailedError if that is pointless, or the refusal is expected."""
+    text = f"{what}: {error}"
+    is_transient = not error.definite or isinstance(error, EtcdUnavailableError) or str(error) in _TRANSIENT
+    if not is_transient or (call.step.refused is not None and call.step.refused in text):
+        raise StepFailedError(text) from error
+    call.waiting(text)
+    await trio.sleep(_RETRY_S)
+
+
+def store_client(cluster: Cluster, call: StepCall, nodes: Collection[str]) -> EtcdClient:
+    """Return a client of the members on these nodes. It waits as long as a member waits for consensus."""
+    timings = cluster.plan.topology.timings
+    addresses = [Address(cluster.plan.addresses[node], ETCD_CLIENT) for node in nodes]
+    return EtcdClient(call.host.net, addresses, timeout_s=timings.store_request_timeout + 4 * timings.etcd_election)
+
+
+async def status_of(cluster: Cluster, call: StepCall, node: str) -> StatusResponse | None:
+    """Query the status of the member on a node. None: it did not respond."""
+    address = Address(cluster.plan.addresses[node], ETCD_CLIENT)
+    async with aclosing(EtcdClient(call.host.net, [address], timeout_s=QUERY_TIMEOUT_S)) as client:
+        try:
+            return await client.status(address)
+        except EtcdError:
+            return None
+
+
+def running_voters(cluster: Cluster) -> list[str]:
+    """Return the voters that nothing keeps from running. Raises StepFailedError if there is none."""
+    found = [node for node in cluster.plan.voters if cluster.is_on(node) and not cluster.is_held(node, "etcd")]
+    if not found:
+        raise StepFailedError("no voting member runs")
+    return found
+
+
+async def current_members(cluster: Cluster, call: StepCall) -> Members:
+    """Return the member list: that of the leader, or without one the last that was observed."""
+    await cluster.refresh_members(call.host)
+    async with aclosing(MemberQueries(call.host)) as queries:
+        while not cluster.members:
+            call.waiting("no member lists the members")
+            for node in running_voters(cluster):
+                if listed := await queries.listed_by(cluster.plan, node):
+                    return listed
+            await trio.sleep(POLL_S)
+    return cluster.members
+
+
+async def change_members(
+    cluster: Cluster,
+    call: StepCall,
+    what: str,
+    request: Callable[[EtcdClient], Awaitable[list[Member]]],
+    is_done: Callable[[Members], bool],
+    *,
+    avoid: str = "",
+) -> Members:
+    """Send a change of the members until it is applied, and return the new list. Hold `Cluster.members_lock`.
+
+    `avoid`: a member that should not get the request. A request with an unknown outcome may still take effect. Then a
+    repetition is refused, and only `is_done` shows the success.
+    """
+    is_uncertain = False
+    async with aclosing(MemberQueries(call.host)) as queries:
+        while True:
+            voters = running_voters(cluster)
+            asked = [node for node in voters if node != avoid] or voters
+            try:
+                async with aclosing(store_client(cluster, call, asked)) as client:
+                    members: Members = by_name(cluster.plan, await request(client))
+                break
+            except EtcdError as error:
+                is_uncertain |= not error.definite
+                lists = [await queries.listed_by(cluster.plan, node) for node in asked if is_uncertain]
+                if applied := next((one for one in lists if one and is_done(one)), None):
+                    members = applied
+                    break
+                await retry_later(call, what, error)
+        with trio.move_on_after(QUERY_TIMEOUT_S):  # a joining member exits if the list of a peer lacks it
+            for node in asked:
+                while (listed := await queries.listed_by(cluster.plan, node)) and not is_done(listed):
+                    await trio.sleep(POLL_S / 10)
+    return members
+
+
+def describe(members: Members) -> Evidence:
+    """Return a member list as evidence."""
+    learners = sorted(name for name, member in members.items() if member.is_learner)
+    return {"voters": sorted(members.keys() - learners), **({"learners": learners} if learners else {})}
+
+
+async def wait_member(cluster: Cluster, call: StepCall, node: str, revision: int = 0) -> StatusResponse:
+    """Wait until a member has a leader and has reached a revision. Returns its status."""
+    status: StatusResponse | None = None
+
+    async def problem() -> str:
+        nonlocal status
+        if (status := await status_of(cluster, call, node)) is None:
+            return f"the member on {node} does not respond"
+        if not status.leader:
+            return f"the member on {node} has no leader"
+        return f"the member on {node} has not reached revision {revision}" if status.revision < revision else ""
+
+    await wait_until(call, problem, log=lambda: log_end(cluster.world, node, "etcd"))
+    assert status is not None
+    return status
+
+
+async def newest_revision(cluster: Cluster, call: StepCall) -> int:
+    """Return the highest revision that a running voter reports, or 0."""
+    statuses = [await status_of(cluster, call, node) for node in running_voters(cluster)]
+    return max((status.revision for status in statuses if status is not None), default=0)
+
+
+async def wait_api_server(cluster: Cluster, call: StepCall, node: str) -> None:
+    async with aclosing(Client(call.host.net, cluster.plan.api_servers[node])) as client:
+
+        async def problem() -> str:
+            is_ready = await is_api_server_ready(client, timeout_s=QUERY_TIMEOUT_S)
+            return "" if is_ready else f"kube-apiserver on {node} is not ready"
+
+        await wait_until(call, problem, log=lambda: log_end(cluster.world, node, "kube-apiserver"))
+
+
+async def update_api_servers(cluster: Cluster, call: StepCall, *, only_stranded: bool = False) -> Evidence:
+    """Point the API servers at the current voters, one after the other. See `with_current_etcd_servers`."""
+    changed = {}
+    for node, servers in with_current_etcd_servers(cluster.plan, only_stranded=only_stranded).etcd_servers.items():
+        if servers != cluster.plan.etcd_servers[node]:
+            await cluster.reconfigure(replace(cluster.plan, etcd_servers=cluster.plan.etcd_servers | {node: servers}))
+            if cluster.is_on(node):
+                changed[node] = list(servers)
+                if not cluster.is_held(node, "kube-apiserver"):
+                    await wait_api_server(cluster, call, node)
+    return {"restarted API servers": changed} if changed else {}
