@@ -46,9 +46,9 @@ def complete_steps(experiment: Experiment, file: Path, report: Report) -> Experi
     """Return the experiment with absolute paths in its steps."""
 
     def complete(i: int, step: Step) -> Step:
-        if step.step == "run":
-            return replace(step, here=_folder(step.here or ".", file, f"steps[{i}].here", report))
-        return replace(step, binary=step.binary and str(file.parent.absolute() / step.binary))
+        if step.step != "run" and step.binary is None:
+            return step
+        return replace(step, here=_folder(step.here or ".", file, f"steps[{i}].here", report))
 
     return replace(experiment, steps=[complete(i, step) for i, step in enumerate(experiment.steps)])
 
