@@ -7,7 +7,8 @@ A fault that is in force is not yet a cause. It must be able to affect the reque
 * It is a *trigger*: the clients did not recover between its injection and the beginning of the window.
 * It came during a degradation, and requests that were due while it was in force failed or were slow.
 
-An outage without such a fault has no known cause. Reports state what was observed at that time instead.
+The steps of a repair are causes in the last two ways. An outage without such a fault or step has no known cause.
+Reports state what was observed at that time instead.
 """
 
 from __future__ import annotations
@@ -15,11 +16,14 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from math import inf
 
+from msgspec.structs import replace
+
 from ha.check.availability import FLOOR_S, PAUSE_S, floor_s
-from ha.check.reachability import hit_nodes
+from ha.check.reachability import hit_nodes, nodes_at
 from ha.check.refusals import without_refusals
+from ha.check.repair import steps_as_faults, steps_of
 from ha.check.summary import due_s, ended_s, group_of, is_failed
-from ha.history import FaultEvent, Operation, PhaseEvent
+from ha.history import FaultEvent, Operation, PhaseEvent, StepEvent
 from ha.history.result import DegradedWindow, FaultRecord, NodeRecord, Run, Window
 from ha.spec.faults import INSTANT, OF_PROCESSES
 from ha.spec.vocabulary import CLIENTS
@@ -59,6 +63,7 @@ def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
     is_known = run.result.system is None
     nodes, path = run.result.nodes, _path(group, requests) if is_known else ()
     faults = [fault for fault in run.result.faults if fault.nodes and (not path or _touches(fault, path, nodes))]
+    nodes = nodes_at(nodes, run.events, window.start_s + window.length_s / 2)
     degraded = None if is_known else run.result.degradation.get(group)
     slow_s = (degraded.slow_s if degraded else None) or floor_s(group)
     triggers = [fault for fault in faults if _is_trigger(fault, window, requests, slow_s)]
@@ -70,8 +75,29 @@ def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
         found += triggers
     if not is_explained and isinstance(window, DegradedWindow):
         bad_s = [due_s(one) for one in requests if _is_bad(one, slow_s) and due_s(one) >= window.start_s]
-        found += [f for f in faults if any(f.injected_s <= s <= min(in_force(f).end_s, window.end_s) for s in bad_s)]
+        acute = [f for f in faults if not f.is_permanent or f.injected_s >= window.start_s]
+        found += [f for f in acute if any(f.injected_s <= s <= min(in_force(f).end_s, window.end_s) for s in bad_s)]
     return [fault for fault in faults if fault in found]
+
+
+def step_causes(run: Run, group: str, window: Window) -> list[StepEvent]:
+    """Return the steps that triggered a window of failed or slow requests, or came during a degradation.
+
+    A step during an outage is its repair, and not its cause.
+    """
+    requests = sorted((one for one in measured_operations(run) if group_of(one) == group), key=due_s)
+    bad_s = [due_s(one) for one in requests if _is_bad(one, floor_s(group))]
+    is_own = isinstance(window, DegradedWindow) and not causes(run, group, window)
+    by_index = {step.index: step for step in steps_of(run.events)}
+    return [
+        by_index[-1 - step.index]
+        for step in steps_as_faults(run.events)
+        if _is_trigger(replace(step, took_s=in_force(step).length_s), window, requests, floor_s(group))
+        or (
+            is_own
+            and any(max(step.injected_s, window.start_s) <= s <= min(in_force(step).end_s, window.end_s) for s in bad_s)
+        )
+    ]
 
 
 def _is_bad(request: Operation, slow_s: float) -> bool:

@@ -5,10 +5,12 @@ A checker without data returns nothing: without clients that use leases, there i
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import NamedTuple, TypeAlias
 
 from ha import spec
+from ha.check.epochs import Epoch
+from ha.check.repair import steps_as_faults
 from ha.check.store_facts import Facts
 from ha.check.violation import Violation
 from ha.history import Event, Operation
@@ -34,6 +36,15 @@ class RecordedRun(NamedTuple):
     is_recovered: bool
     monitored: Sequence[Violation] | None
     """What monitors found. None: the run was not simulated."""
+    epochs: Sequence[Epoch] = ()
+    """The operations, split at the rollbacks. `facts` are those of the last epoch."""
+    off: Collection[str] = ()
+    """The nodes that are lost or switched off at the end."""
+
+    @property
+    def disturbances(self) -> list[FaultRecord]:
+        """The faults and the steps."""
+        return [*self.faults, *steps_as_faults(self.events)]
 
 
 class CheckResult(NamedTuple):
@@ -52,6 +63,15 @@ class CheckResult(NamedTuple):
 
 
 Checker: TypeAlias = Callable[[RecordedRun], Iterable[CheckResult]]
+
+
+def in_epochs(run: RecordedRun, find: Callable[[Epoch], Iterable[Violation]]) -> list[Violation]:
+    """Return the violations of all epochs. Those in an inherited history are reported once."""
+    found: list[Violation] = []
+    for epoch in run.epochs:
+        known = set(map(str, found))
+        found += [violation for violation in find(epoch) if str(violation) not in known]
+    return found
 
 
 def check(checkers: Iterable[Checker], run: RecordedRun, *, is_overloaded: bool) -> tuple[list[Claim], list[str]]:

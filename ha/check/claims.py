@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from ha.history.result import Claim, Degradation, Recovery, Unavailability, Window
-from ha.spec import Bound, Checker, DegradationBounds, Expect, OperationBounds, PercentBound
+from ha.history.result import Claim, Degradation, Recovery, Repair, Unavailability, Window
+from ha.spec import Bound, Checker, CountBound, DegradationBounds, Expect, OperationBounds, PercentBound
 
 TIMED: frozenset[Checker] = frozenset({"crash", "ready", "liveness", "availability", "recovery", "repair"})
 """Checkers whose claims depend on time limits.
@@ -54,6 +54,33 @@ def evaluate(
         compared = [_compare("recovery", what, bound, one) for one in measured or (None,)]
         claims.append(min(compared, key=lambda claim: (False, None, True).index(claim.held)))
     return claims
+
+
+def evaluate_repair(expect: Expect, repair: Repair | None, span_possible_s: float) -> Iterator[Claim]:
+    """Yield one claim for each limit of the repair and of its loss. `span_possible_s`: with the uncertain writes."""
+    if expect.repair is not None:
+        limits = (
+            ("until the last step", expect.repair.steps, repair and repair.steps_s),
+            ("until writes succeed", expect.repair.writes, repair and repair.writes_s),
+        )
+        for what, bound, taken_s in limits:
+            if bound is not None:
+                measured = None if taken_s is None else _Measured(taken_s, taken_s, f"{taken_s:.3f} s")
+                yield _compare("repair", f"repair, {what}", bound, measured)
+    if expect.lost is None:
+        return
+    count = span = None
+    if (loss := repair and repair.loss) is not None:
+        note = f", and {loss.uncertain} more may be lost" if loss.uncertain else ""
+        count = _Measured(loss.writes, loss.writes + loss.uncertain, f"{loss.writes}{note}")
+        span = _Measured(loss.span_s, span_possible_s, f"{loss.span_s:.3f} s{note}")
+        if not loss.is_verified:
+            note = " or more: the store could not be read at the end"
+            count, span = (one._replace(high=inf, text=one.text + note) for one in (count, span))
+    if expect.lost.writes is not None:
+        yield _compare("loss", "lost writes", expect.lost.writes, count)
+    if expect.lost.span is not None:
+        yield _compare("loss", "time span of the lost writes", expect.lost.span, span)
 
 
 def ignore_time_limits(claims: Sequence[Claim]) -> list[Claim]:
@@ -127,12 +154,14 @@ def _phase(phase: str, recovery: Recovery) -> _Measured | None:
     return _Measured(watched_s, inf, f"did not happen in {watched_s:.3f} s")
 
 
-def _compare(checker: Checker, what: str, bound: Bound | PercentBound, measured: _Measured | None) -> Claim:
+def _compare(
+    checker: Checker, what: str, bound: Bound | PercentBound | CountBound, measured: _Measured | None
+) -> Claim:
     if isinstance(bound, Bound):
-        at_least, at_most, unit = bound.at_least_s, bound.at_most_s, "s"
+        at_least, at_most, unit = bound.at_least_s, bound.at_most_s, " s"
     else:
-        at_least, at_most, unit = bound.at_least, bound.at_most, "%"
-    limits = [f"{name} {n:g} {unit}" for name, n in (("at least", at_least), ("at most", at_most)) if n is not None]
+        at_least, at_most, unit = bound.at_least, bound.at_most, " %" if isinstance(bound, PercentBound) else ""
+    limits = [f"{name} {n:g}{unit}" for name, n in (("at least", at_least), ("at most", at_most)) if n is not None]
     expectation = f"{what}: {' and '.join(limits) or 'no limit'}"
     if measured is None:
         return Claim(checker=checker, expectation=expectation, measured="not measured", held=None)
@@ -142,6 +171,6 @@ def _compare(checker: Checker, what: str, bound: Bound | PercentBound, measured:
     if low <= measured.low and measured.high <= high:
         return Claim(checker=checker, expectation=expectation, measured=measured.text, held=True)
     text = measured.text
-    if measured.high < inf and unit == "s":
+    if measured.high < inf and unit == " s" and checker != "loss":
         text = f"between {measured.low:.3f} s and {measured.high:.3f} s, because too few requests were due"
     return Claim(checker=checker, expectation=expectation, measured=text, held=None)

@@ -2,7 +2,7 @@
 
 A fault explains an exit if it hit the component or its node, can end processes, and was in force or ended less than
 `GRACE_S` before. Faults of a disk can: a store must stop on a failing disk. Faults of links and clocks, and slow disks,
-cannot.
+cannot. A step that stops or starts processes explains their exits in the same way.
 
 Kubernetes also ends components on purpose, whatever the fault hit. Such an exit is no crash if the logs show its cause:
 
@@ -19,6 +19,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import inf
 
+from ha.check.repair import is_step
 from ha.history import ComponentExit, Event, ReadyChange
 from ha.history.result import FaultRecord, NodeRecord
 from ha.spec.faults import INSTANT, OF_PROCESSES
@@ -33,6 +34,8 @@ STOPPED_BY_STEP = "a step stopped it"
 REMOVED = "its member was removed"
 
 _ENDS_PROCESSES = {*OF_PROCESSES, "disk-full", "disk-error", "bit-flip", "torn-write"}
+_STEPS_THAT_STOP = {"run", "stop", "start", "restart", "add-member", "restore-snapshot", "force-new-cluster"}
+"""Other steps mark the exits that they cause, or cause none."""
 _WAITS_FOR_API_SERVER = {"kube-scheduler", "kube-controller-manager"}
 _LEADS_BY_LEASE = {*_WAITS_FOR_API_SERVER, "cloud-controller-manager"}
 _FATAL_ERROR_CODES = (1, 255)
@@ -95,6 +98,10 @@ def _lacked_api_server(end: ComponentExit, events: Sequence[Event]) -> bool:
 
 
 def _explains(fault: FaultRecord, event: ComponentExit) -> bool:
+    if is_step(fault):
+        is_stopped = event.node in fault.nodes or not event.code  # a command may stop the processes of other nodes
+        is_during = fault.injected_s <= event.at_s <= _end_s(fault) + GRACE_S
+        return fault.fault in _STEPS_THAT_STOP and is_stopped and is_during
     hit = f"{event.node}/{event.process}" in fault.processes if fault.processes else event.node in fault.nodes
     return fault.fault in _ENDS_PROCESSES and hit and fault.injected_s <= event.at_s <= _end_s(fault) + GRACE_S
 

@@ -22,6 +22,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from math import inf
 
+from ha.check.repair import is_step
 from ha.check.violation import Violation
 from ha.history import BudgetChange, DeploymentSample, Event, LeaseChange, NodeCondition, PodChange, PodRun, PodsRunning
 from ha.history.result import FaultRecord, NodeRecord
@@ -61,12 +62,19 @@ def violations(
     eviction: Eviction,
     *,
     has_hiccups: bool = False,
+    by_epoch: Sequence[Sequence[Event]] | None = None,
 ) -> list[Violation]:
-    """`events` may be in any order. `has_hiccups`: responses may be lost at any time, also before the first fault."""
+    """`events` may be in any order. `has_hiccups`: responses may be lost at any time, also before the first fault.
+
+    `by_epoch`: the events between the rollbacks. A rollback undoes bindings, so only those of one epoch are compared.
+    """
     ordered = sorted(events, key=lambda event: event.at_s)
+    parts = [sorted(part, key=lambda event: event.at_s) for part in by_epoch or [events]]
+    conditions = [event for event in ordered if isinstance(event, NodeCondition)]
+    first_fault_s = 0.0 if has_hiccups else min((fault.injected_s for fault in faults), default=inf)
     return [
-        *_rebound(ordered),
-        *_overcommitted(ordered, 0.0 if has_hiccups else min((fault.injected_s for fault in faults), default=inf)),
+        *(violation for part in parts for violation in _rebound(part)),
+        *(violation for part in parts for violation in _overcommitted([*conditions, *part], first_fault_s)),
         *_on_two_nodes(ordered),
         *_identities_run_twice(ordered),
         *_not_replaced(ordered, faults, nodes, eviction),
@@ -179,7 +187,8 @@ def _not_replaced(
     workers = {node.name for node in nodes if node.role == "worker"}
     schedulable = workers or {node.name for node in nodes if node.role == "control-plane"}
     for fault in faults:
-        if fault.fault in _NODE_FAULTS and len(fault.nodes) == 1 and (not fault.processes or _hits_kubelet(fault)):
+        is_node_fault = fault.fault in _NODE_FAULTS and not is_step(fault)
+        if is_node_fault and len(fault.nodes) == 1 and (not fault.processes or _hits_kubelet(fault)):
             node = fault.nodes[0]
             if schedulable - {node}:
                 yield from _check_lost_node(events, fault, node, [f for f in faults if f is not fault], eviction)

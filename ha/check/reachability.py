@@ -12,13 +12,27 @@ A connection needs both directions, so a link that is cut in one direction is us
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
-from ha.history import FaultEvent
+from msgspec.structs import replace
+
+from ha.history import Event, FaultEvent, MembersChange
 from ha.history.result import FaultRecord, NodeRecord
 from ha.spec.vocabulary import COMPONENTS
 
 _NEEDS_STORE = ("kube-scheduler", "kube-controller-manager", "cloud-controller-manager")
+
+
+def nodes_at(nodes: Sequence[NodeRecord], events: Iterable[Event], at_s: float) -> Sequence[NodeRecord]:
+    """Return the nodes, with the component etcd only on those that were voting members at a time."""
+    changes = [event for event in events if isinstance(event, MembersChange) and event.at_s <= at_s and event.voters]
+    if not changes:
+        return nodes
+    voters = changes[-1].voters
+    return [
+        node if node.name in voters else replace(node, components=[one for one in node.components if one != "etcd"])
+        for node in nodes
+    ]
 
 
 def hit_nodes(fault: FaultEvent | FaultRecord, component: str, nodes: Sequence[NodeRecord]) -> list[str]:

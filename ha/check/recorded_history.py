@@ -60,6 +60,11 @@ def check_history(
             raise ValueError("etcd's own model applies, so --initial, --revisions and --deletes do not")
         found, shown = etcd.check(history.etcd, is_report=is_report, budget=budget)
         return HistoryResult(verdict=found.verdict, method=found.method, objects=found, counterexample=shown)
+    if history.rollbacks:
+        by_epoch = [
+            check_history(one, budget=budget, progress=progress, model=model) for one in _epochs(history, model)
+        ]
+        return min(by_epoch, key=lambda result: (False, None, True).index(result.verdict))
     objects, columns = _check_objects(history, model, budget, progress)
     store = None
     if history.store:
@@ -93,6 +98,22 @@ def explain(history: History, result: HistoryResult) -> tuple[list[ShownOperatio
         found = replace(found, operations=[original[one] for one in found.operations if isinstance(one, Call)])
     calls = [call for call in objects.operations if isinstance(call, Call)]
     return found.shown(), [*assumptions(found, replace(model, initial=initial), calls), *history.assumptions]
+
+
+def _epochs(history: History, model: Model) -> list[History]:
+    """Split a history at its rollbacks. Raises ValueError if it is not checked by revision."""
+    from ha.check.epochs import split  # noqa: PLC0415  (most histories do not need it)
+
+    if history.calls or model.revisions == "ignore":
+        raise ValueError("its run restored the store, and only revisions show which writes were kept")
+    columns = history.columns
+    objects = [] if columns is None else [columns.operation(row) for row in range(len(columns))]
+    return [
+        replace(
+            history, columns=Columns.of(epoch.objects) if objects else None, store=epoch.facts.operations, rollbacks=()
+        )
+        for epoch in split([*objects, *history.store], history.rollbacks)
+    ]
 
 
 def _calls(history: History, model: Model) -> Sequence[Call]:

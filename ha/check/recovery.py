@@ -38,7 +38,7 @@ from math import inf
 from ha.check.availability import FLOOR_S, unavailability
 from ha.check.causes import has_recovered
 from ha.check.pods import is_replaceable
-from ha.check.reachability import hit_nodes
+from ha.check.reachability import hit_nodes, nodes_at
 from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.history import (
     BackendChange,
@@ -52,6 +52,7 @@ from ha.history import (
     Operation,
     PodChange,
     ProcessRestart,
+    Rollback,
 )
 from ha.history.result import NodeRecord, Recovery, Window
 from ha.spec import PHASES
@@ -80,7 +81,11 @@ def recoveries(events: Sequence[Event], operations: Sequence[Operation], nodes: 
     injected = [event for event in ordered if isinstance(event, FaultEvent) and event.action == "inject"]
     writes = sorted((o for o in operations if group_of(o) == "write"), key=due_s)
     outages = _outages(writes)
-    return [_recover(_Injection(fault, injected, ordered, nodes, writes, outages)) for fault in injected if fault.nodes]
+    return [
+        _recover(_Injection(fault, injected, ordered, nodes_at(nodes, ordered, fault.at_s), writes, outages))
+        for fault in injected
+        if fault.nodes
+    ]
 
 
 def worst(measured: Sequence[Recovery]) -> dict[str, float | None]:
@@ -258,6 +263,8 @@ def _raft_election(injection: _Injection, component: str) -> float | None:
     if leader is None or leader not in members or members[leader].node not in injection.hits(component):
         return None
     for event in injection.after():
+        if isinstance(event, Rollback):
+            term = 0  # a restored cluster counts its terms from the beginning
         if isinstance(event, MemberSample) and event.reachable and event.leader and (event.term or 0) > term:
             return event.at_s
     raise _NotReachedError

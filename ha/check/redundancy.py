@@ -2,40 +2,62 @@
 
 Healthy means: every etcd member responds, every API server is ready, the load balancer uses every backend, and every
 Node is Ready; in a user's system, every node is ready. Before that, the loss of another machine may stop a
-cluster that normally survives it.
+cluster that normally survives it. Members and control planes that a repair has removed no longer count.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
-from ha.history import BackendChange, Event, MemberSample, NodeCondition, NodeReady, ReadyChange
+from ha.history import (
+    BackendChange,
+    Event,
+    MemberSample,
+    MembersChange,
+    NodeCondition,
+    NodeReady,
+    ReadyChange,
+    StepEvent,
+)
 
 
 def redundant_at_s(events: Sequence[Event], since_s: float) -> float | None:
     """Return the time from which all components stayed healthy, but at least `since_s`. None: never."""
     broken: set[tuple[str, str]] = set()
+    members: Collection[str] | None = None
+    removed: set[str] = set()
     healthy_since_s: float | None = since_s
-    for event in sorted(events, key=lambda event: event.at_s):
-        match event:
-            case MemberSample():
-                component, is_healthy = ("etcd", event.member), event.reachable
-            case ReadyChange():
-                component, is_healthy = ("kube-apiserver", event.node), event.ready
-            case BackendChange():
-                component, is_healthy = ("backend", event.backend), event.up
-            case NodeCondition():
-                component, is_healthy = ("node", event.node), event.ready == "True"
-            case NodeReady():
-                component, is_healthy = ("node", event.node), event.ready
-            case _:
-                continue
-        if is_healthy:
-            broken.discard(component)
+    for event in sorted(events, key=_observed_s):
+        if isinstance(event, MembersChange):
+            members = {*event.voters, *event.learners}
+        elif isinstance(event, StepEvent) and event.step == "remove-control-plane" and event.outcome == "ok":
+            removed.update(event.nodes)
+        elif (health := _health(event)) is not None:
+            (broken.discard if health[2] else broken.add)(health[:2])
         else:
-            broken.add(component)
-        if broken:
+            continue
+        if any(name not in removed and (kind != "etcd" or not members or name in members) for kind, name in broken):
             healthy_since_s = None
         elif healthy_since_s is None:
-            healthy_since_s = max(event.at_s, since_s)
+            healthy_since_s = max(_observed_s(event), since_s)
     return healthy_since_s
+
+
+def _observed_s(event: Event) -> float:
+    return event.at_s + event.took_s if isinstance(event, StepEvent) else event.at_s
+
+
+def _health(event: Event) -> tuple[str, str, bool] | None:
+    """Return the kind and the name of a component, and whether it is healthy."""
+    match event:
+        case MemberSample():
+            return "etcd", event.member, event.reachable
+        case ReadyChange():
+            return "kube-apiserver", event.node, event.ready
+        case BackendChange():
+            return "backend", event.backend, event.up
+        case NodeCondition():
+            return "node", event.node, event.ready == "True"
+        case NodeReady():
+            return "node", event.node, event.ready
+    return None

@@ -41,6 +41,12 @@ def violations(events: Sequence[Event], operations: Sequence[Operation], lease_d
     return found
 
 
+def after_rollback(events: Sequence[Event]) -> list[Event]:
+    """Return the events without the first change of each Lease: it may follow a renewal that was abandoned."""
+    first = {change.name: change for change in reversed(events) if isinstance(change, LeaseChange)}
+    return [event for event in events if not (isinstance(event, LeaseChange) and first[event.name] is event)]
+
+
 def _writes(operations: Sequence[Operation]) -> Iterator[tuple[int, float]]:
     """Revision and time of invocation of each acknowledged write."""
     for operation in operations:

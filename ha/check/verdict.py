@@ -11,7 +11,11 @@
 
 An experiment may claim that an engine is broken, and name the checker that shows it. Then the run passes if that
 checker finds a violation. If it finds none, the run fails, or is inconclusive if it did not test the claim. Other
-checkers do not matter.
+checkers do not matter. The same holds for a wrong procedure, but its steps, its loss and what stays down must still be
+as expected.
+
+If an experiment expects that something stays down, the invariants that need it are *not observed*. The run can pass,
+and its reason names them.
 """
 
 from __future__ import annotations
@@ -21,15 +25,18 @@ from itertools import chain
 from math import inf
 from typing import NamedTuple, get_args
 
+from ha.check.claims import TIMED
 from ha.check.durability import LostWrite
 from ha.check.linearizability import Linearizability
+from ha.check.repair import ALL_STEPS
 from ha.check.summary import group_of
 from ha.history import Operation
-from ha.history.result import Claim, FaultRecord, Verdict
+from ha.history.result import Claim, FaultRecord, Loss, Verdict
 from ha.spec import Checker, Conviction
 
 _LIMITS = ("availability", "recovery", "liveness", "repair", "loss")
 """Checkers of the limits that an experiment sets."""
+_OF_REPAIRS = ("repair", "loss")
 _PROMISES = ("linearizability", "durability", "transactions")
 """Checkers of what a user's system promises. The measurement of such a claim is a sentence."""
 
@@ -56,6 +63,8 @@ def decide(
     faults_may_miss: bool,
     conviction: Conviction | None,
     promises: Sequence[str] = (),
+    expected_down: Sequence[str] = (),
+    loss: Loss | None = None,
 ) -> Decision:
     """Return the verdict on a run.
 
@@ -67,6 +76,7 @@ def decide(
     `faults_may_miss`: the claim is about the faults that took effect.
     `conviction`: the violation that the experiment claims for the engine of this run.
     `promises`: those of a user's system. Its `claims` cover them, so `linearizability` and `lost` report nothing.
+    `expected_down`: what the experiment expects to stay down. `loss`: what its repairs abandoned.
     """
     found = list(_violations(linearizability, lost, claims, is_overloaded=overload is not None))
     failed = {checker for checker, _ in found}
@@ -75,10 +85,15 @@ def decide(
     if conviction is not None:
         is_undecided = conviction.by == "linearizability" and linearizability.verdict is None
         proof = next((reason for checker, reason in found if checker == conviction.by and not is_undecided), None)
-        if proof is not None:
+        if proof is not None and all(claim.held for claim in claims if claim.checker in _OF_REPAIRS):
             return Decision("pass", f"As claimed, {conviction.by} found a violation{of_engine}: {proof}", convicted_by)
-    elif found:
-        return Decision("fail", found[0][1], convicted_by)
+    if unexpected := [reason for checker, reason in found if conviction is None or checker in _OF_REPAIRS]:
+        return Decision("fail", unexpected[0], convicted_by)
+    unobserved: list[str] = []
+    if expected_down:
+        open_claims = [claim for claim in claims if claim.held is None and claim.checker not in (*TIMED, *_LIMITS)]
+        unobserved = [*(["durability"] if unverified else []), *(claim.checker for claim in open_claims)]
+        claims, unverified = [claim for claim in claims if claim not in open_claims], []
     effective = [] if faults_may_miss else faults
     missed = () if faults_may_miss else _missed(faults, faults_planned)
     inconclusive_reason = next(
@@ -94,14 +109,25 @@ def decide(
         instead = f" Instead: {found[0][1]}" if found else ""
         reason = f"{conviction.by} found no violation{of_engine}, contrary to the claim.{instead}"
         return Decision("fail", reason, convicted_by)
-    return Decision("pass", _reason_of_pass(claims, promises), convicted_by)
+    return Decision("pass", _reason_of_pass(claims, promises, expected_down, unobserved, loss), convicted_by)
 
 
-def _reason_of_pass(claims: Sequence[Claim], promises: Sequence[str]) -> str:
+def _reason_of_pass(
+    claims: Sequence[Claim], promises: Sequence[str], down: Sequence[str], unobserved: Sequence[str], loss: Loss | None
+) -> str:
     if promises:
         return f"No promise was broken: {', '.join(promises)}."
     others = f" and {_count(len(claims), 'claim')} held" if claims else ""
-    return f"The history is linearizable, nothing acknowledged was lost{others}."
+    sentences = [f"As expected, these stay down: {', '.join(down)}."] if down else []
+    kept = "" if "durability" in unobserved else ", nothing acknowledged was lost"
+    if loss is not None and (loss.writes or loss.uncertain):
+        more = f", and perhaps {loss.uncertain} more" if loss.uncertain else ""
+        sentences.append(f"The repair lost {_count(loss.writes, 'acknowledged write')} of {loss.span_s:.1f} s{more}.")
+        kept = kept.replace("acknowledged", "else")
+    sentences.append(f"The history is linearizable{kept}{others}.")
+    if unobserved:
+        sentences.append(f"Not observed: {', '.join(dict.fromkeys(unobserved))}.")
+    return " ".join(sentences)
 
 
 def _violations(
@@ -120,6 +146,8 @@ def _violations(
         what = "Limit broken" if claim.checker in _LIMITS else "Does not hold"
         if claim.checker == "monitors":  # a monitor names the invariant itself
             yield claim.checker, f"A monitor reports: {claim.measured}{others}."
+        elif claim.expectation == ALL_STEPS:
+            yield claim.checker, f"The repair failed at {claim.measured.removesuffix('.')}."
         elif claim.checker in _PROMISES:
             yield claim.checker, f"{claim.measured[:1].upper()}{claim.measured[1:].removesuffix('.')}{others}."
         else:

@@ -20,7 +20,8 @@ from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.history.columns import OUTCOMES
 from ha.history.formats import FORMATS, History, detect
-from ha.history.jsonl import HistoryFormatError
+from ha.history.formats.format import as_utf8
+from ha.history.jsonl import HistoryFormatError, decode_rollbacks
 from ha.report import anomalies
 from ha.report.check import Checked, CheckedHistory, CheckProgress, render, verdict_text
 from ha.report.counterexample import picture
@@ -207,7 +208,24 @@ def _read(file: Path, name: str | None, step: Callable[[str], None]) -> tuple[st
     known = detect(data, str(file)) if name is None else FORMATS[name]
     if known is None:
         return None, History()
-    return known.name, known.read(data, str(file), lambda done: step(f"{done:,} operations read"))
+    history = known.read(data, str(file), lambda done: step(f"{done:,} operations read"))
+    return known.name, _with_rollbacks(history, file) if known.name == "ha" else history
+
+
+def _with_rollbacks(history: History, file: Path) -> History:
+    """Add the rollbacks from the events of the run, if the file is in its directory. Raises HistoryFormatError."""
+    events = file.with_name("events.jsonl")
+    if file.name != "history.jsonl" or not events.is_file():
+        return history
+    try:
+        rollbacks = decode_rollbacks(as_utf8(events.read_bytes()), str(events))
+    except OSError as error:
+        raise HistoryFormatError(f"{events}: cannot be read: {error.strerror}") from error
+    notes = [
+        f"At {one.at_s:.1f} s, {one.cause} abandoned the writes after revision {one.kept_revision} ({events.name})."
+        for one in rollbacks
+    ]
+    return replace(history, rollbacks=rollbacks, notes=[*history.notes, *notes])
 
 
 def _save(drawing: str, target: Path | None) -> str | None:

@@ -16,6 +16,7 @@ from ha.cluster.apply import apply_manifests
 from ha.cluster.binaries import first_binary
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.changes import ChangingCluster, ServingMembers
+from ha.cluster.down import find_down
 from ha.cluster.exit_causes import ExitCauses
 from ha.cluster.extra_args import fail_on_exits
 from ha.cluster.final import Inspection
@@ -193,6 +194,9 @@ class Cluster(ChangingCluster):
         await inspection.run(reads)
         if any(workload.type == "churn" for workload in experiment.workloads):
             await inspection.endpoints("churn")
+
+    async def find_down(self, host: Host) -> list[str]:
+        return await find_down(host, self.plan, set(filter(self.is_on, self.nodes)))
 
     async def probe_core(self, host: Host, log: EventLog, core: Collection[str]) -> tuple[list[str], bool]:
         """Check the members and API servers of the core, and a new connection to the endpoint.

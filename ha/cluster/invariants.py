@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from ha.check import (
+    abandoned,
     committed,
     convergence,
     leaders,
@@ -17,75 +19,105 @@ from ha.check import (
     watch_cache,
     watch_guarantees,
 )
-from ha.check.checker import Checker, CheckResult, RecordedRun
+from ha.check.checker import Checker, CheckResult, RecordedRun, in_epochs
+from ha.check.epochs import Epoch
+from ha.check.violation import Violation
 from ha.cluster.engines import BALANCERS
-from ha.history import BudgetChange, EndpointsSample, PodRun
+from ha.history import BudgetChange, EndpointsSample, MembersChange, PodRun
 from ha.spec import Scenario, Timings
 from ha.spec.engines import engine_of
 
+_NOT_OBSERVED = "not observed: the cluster is not ready at the end"
 _SLACK_S = 5.0
 """Time to schedule a Pod, start it, and observe that it is ready."""
 
 
 def _store(run: RecordedRun) -> Iterator[CheckResult]:
-    """Invariants of etcd, checked on the responses to its own clients. API servers compact the store as well."""
-    if not run.facts.operations:
+    """Invariants of etcd, checked on the responses to its own clients."""
+    if not any(epoch.facts.operations for epoch in run.epochs):
         return
     was_read = any(read.store is not None for read in run.final_reads)
     unproven = "" if was_read else "no final read of the store succeeded"
-    found = store_model.violations(run.facts, is_only_client=not _api_servers(run))
+    found = in_epochs(run, lambda epoch: store_model.violations(epoch.facts, is_only_client=_is_only_client(run)))
     yield CheckResult("store-model", "all responses of the store fit one history", found, unproven)
-    if leases.applies(run.facts):
-        found = leases.violations(run.facts, run.events, run.faults)
+    if any(leases.applies(epoch.facts) for epoch in run.epochs):
+        found = in_epochs(run, lambda epoch: leases.violations(epoch.facts, run.events, run.disturbances))
         yield CheckResult("leases", "leases and their keys expire on time, never early", found, unproven)
-    if locks.applies(run.facts):
-        yield CheckResult("locks", "no lock has two holders, and fencing rejects old ones", locks.violations(run.facts))
+    if any(locks.applies(epoch.facts) for epoch in run.epochs):
+        found = in_epochs(run, lambda epoch: locks.violations(epoch.facts))
+        yield CheckResult("locks", "no lock has two holders, and fencing rejects old ones", found)
 
 
 def _watches(run: RecordedRun) -> Iterator[CheckResult]:
     if run.watches:
-        objects = [operation for operation in run.operations if operation.store is None]
-        found = watch_guarantees.violations(run.watches, run.facts, objects, is_only_client=not _api_servers(run))
+        records = iter(abandoned.split_watches(run.watches, run.epochs).by_epoch)
+        check = partial(watch_guarantees.violations, is_only_client=_is_only_client(run))
+        found = in_epochs(run, lambda epoch: check(next(records), epoch.facts, epoch.objects))
         unproven = "a watch did not reach the end of the history" if watch_guarantees.unfinished(run.watches) else ""
         invariant = "watches deliver every event once and in order, also after a reconnect"
         yield CheckResult("watch-guarantees", invariant, found, unproven)
 
 
+def _abandoned_history(run: RecordedRun) -> Iterator[CheckResult]:
+    if run.epochs[1:]:
+        found = abandoned.violations(run.epochs, run.operations, run.watches, run.events)
+        unproven = "" if run.is_recovered else _NOT_OBSERVED
+        invariant = "after the repair no cache, member or watch serves the abandoned history"
+        yield CheckResult("abandoned-history", invariant, found, unproven)
+
+
 def _members(run: RecordedRun) -> Iterator[CheckResult]:
     events, topology = run.events, run.scenario.topology
-    yield CheckResult("leaders", "at most one etcd member leads in a term", leaders.violations(events))
+    found = in_epochs(run, lambda epoch: leaders.violations(epoch.events(events)))
+    yield CheckResult("leaders", "at most one etcd member leads in a term", found)
     if run.monitored is not None and has_monitors(run.scenario):
         yield CheckResult("monitors", "the invariants inside the components hold", run.monitored)
     if committed.applies(events):
-        found = committed.violations(events)
+        found = in_epochs(run, lambda epoch: committed.violations(epoch.events(events)))
         yield CheckResult("committed", "committed entries are equal on all members and never change", found)
+    invariant = "after recovery all etcd members hold the same data"
     if run.is_recovered:
-        unseen = convergence.unsampled_members(events, topology.names(topology.etcd_role))
+        lists = [[*one.voters, *one.learners] for one in events if isinstance(one, MembersChange) and one.voters]
+        members = lists[-1] if lists else topology.names(topology.etcd_role)
+        unseen = convergence.unsampled_members(events, [member for member in members if member not in run.off])
         revisions = convergence.differing_revisions(events)
         unproven = f"no data from {', '.join(unseen)}" if unseen else ""
         if revisions:
             unproven = f"members were only seen at different revisions: {', '.join(map(str, revisions))}"
-        found = convergence.violations(events)
-        yield CheckResult("convergence", "after recovery all etcd members hold the same data", found, unproven)
+        yield CheckResult("convergence", invariant, convergence.violations(events), unproven)
+    elif run.scenario.experiment.expect.down:
+        yield CheckResult("convergence", invariant, [], _NOT_OBSERVED)
+
+
+def _takeovers(run: RecordedRun, epoch: Epoch) -> list[Violation]:
+    events = epoch.events(run.events)
+    checked = events if epoch.start is None else takeovers.after_rollback(events)
+    return takeovers.violations(checked, epoch.operations, run.scenario.topology.timings.lease_duration)
 
 
 def _control_plane(run: RecordedRun) -> Iterator[CheckResult]:
     if not _api_servers(run):
         return
     events, timings = run.events, run.scenario.topology.timings
-    found = takeovers.violations(events, run.operations, timings.lease_duration)
+    found = in_epochs(run, partial(_takeovers, run))
     yield CheckResult("takeovers", "no two active schedulers or controller-managers", found)
     if any(operation.type == "cached-read" for operation in run.operations):
         found = watch_cache.invented_reads(run.operations)
         yield CheckResult("watch-cache", "cached reads return only values that a client wrote", found)
+    invariant = "after recovery the cache of every API server is current"
     if run.is_recovered:
-        unanswered = watch_cache.unknown_caches(events, _api_servers(run))
+        unanswered = watch_cache.unknown_caches(events, [node for node in _api_servers(run) if node not in run.off])
         unproven = f"no response from {', '.join(unanswered)}" if unanswered else ""
-        found = watch_cache.violations(events)
-        yield CheckResult("watch-cache", "after recovery the cache of every API server is current", found, unproven)
+        yield CheckResult("watch-cache", invariant, watch_cache.violations(events), unproven)
+    elif run.scenario.experiment.expect.down:
+        yield CheckResult("watch-cache", invariant, [], _NOT_OBSERVED)
     has_hiccups = "hiccups" in run.scenario.experiment.internals
-    found = pods.violations(events, run.faults, run.nodes, _eviction(timings), has_hiccups=has_hiccups)
+    by_epoch = [epoch.events(events) for epoch in run.epochs]
+    check = partial(pods.violations, has_hiccups=has_hiccups, by_epoch=by_epoch)
+    found = check(events, run.disturbances, run.nodes, _eviction(timings))
     unproven = "the Deployments could not be read after recovery" if pods.deployments_unknown(events) else ""
+    if not run.is_recovered and run.scenario.experiment.expect.down:
+        unproven = _NOT_OBSERVED
     has_identities = any(workload.type == "stateful-set" for workload in run.scenario.experiment.workloads)
     if has_identities and not any(isinstance(event, PodRun) for event in events):
         unproven = "no Pod of the StatefulSet was seen running"
@@ -93,7 +125,8 @@ def _control_plane(run: RecordedRun) -> Iterator[CheckResult]:
     has_budgets = any(isinstance(event, BudgetChange) for event in events)
     if has_budgets or any(workload.type == "eviction" for workload in run.scenario.experiment.workloads):
         unproven = "" if has_budgets else "no Pod with a disruption budget was evicted"
-        yield CheckResult("pods", "evictions respect the disruption budget", pods.exceeded_budgets(events), unproven)
+        found = pods.exceeded_budgets(by_epoch[0])  # a rollback undoes evictions, so later ones cannot be counted
+        yield CheckResult("pods", "evictions respect the disruption budget", found, unproven)
 
 
 def _routing(run: RecordedRun) -> Iterator[CheckResult]:
@@ -109,7 +142,7 @@ def _routing(run: RecordedRun) -> Iterator[CheckResult]:
         yield CheckResult("endpoints", "after recovery the endpoints of a Service are its ready Pods", found, unproven)
 
 
-CHECKERS: Sequence[Checker] = (_store, _watches, _members, _control_plane, _routing)
+CHECKERS: Sequence[Checker] = (_abandoned_history, _store, _watches, _members, _control_plane, _routing)
 
 
 def has_monitors(scenario: Scenario) -> bool:
@@ -118,7 +151,14 @@ def has_monitors(scenario: Scenario) -> bool:
 
 
 def _api_servers(run: RecordedRun) -> list[str]:
-    return run.scenario.topology.names("control-plane")
+    """Return the nodes that had an API server at any time."""
+    added = (node.name for node in run.nodes if "kube-apiserver" in node.components)
+    return list(dict.fromkeys([*run.scenario.topology.names("control-plane"), *added]))
+
+
+def _is_only_client(run: RecordedRun) -> bool:
+    """Report whether only the workloads compact the store. API servers and steps do it too."""
+    return not _api_servers(run) and not run.scenario.experiment.steps
 
 
 def _eviction(timings: Timings) -> pods.Eviction:

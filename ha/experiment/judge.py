@@ -10,28 +10,38 @@ import msgspec
 from ha.check import (
     availability,
     claims,
+    data,
     degradation,
-    durability,
     exits,
-    linearizability,
     recovery,
-    store_durability,
+    repair,
     summary,
     verdict,
 )
 from ha.check.checker import RecordedRun, as_claims, check
 from ha.check.durability import LostWrite
+from ha.check.epochs import rollbacks_of, split
 from ha.check.linearizability import Linearizability, counterexample
 from ha.check.load import idle_workloads, late_timers, overload, unsent
 from ha.check.refusals import without_refusals
-from ha.check.store_facts import Facts
 from ha.check.violation import Violation
 from ha.experiment.environment import machine, versions
 from ha.experiment.recording import Recording
 from ha.experiment.run import ActiveRun, Observed
-from ha.history import AVAILABILITY_ONLY, ComponentExit, Event, FaultEvent, Operation, ProcessRestart
+from ha.history import ComponentExit, Event, FaultEvent, MemberSample, NodeReady, Operation, ProcessRestart
 from ha.history.columns import Columns
-from ha.history.result import Checks, Claim, FaultRecord, Restart, Result, Run, ShownOperation, SystemRecord
+from ha.history.result import (
+    Checks,
+    Claim,
+    FaultRecord,
+    Repair,
+    Restart,
+    Result,
+    Run,
+    ShownOperation,
+    SystemRecord,
+    Unavailability,
+)
 from ha.history.watch import WatchRecord
 from ha.spec import Checker, Conviction, Scenario
 from ha.spec.comparison import SettlingExperiment
@@ -66,9 +76,10 @@ def judge(
     slow_s = _slow_s(scenario, measured)
     degraded = degradation.degradation(measured, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
     recoveries = recovery.recoveries(recording.events, measured, run.nodes)
-    limits = claims.evaluate(experiment.expect, outages, recoveries, degraded)
+    repaired, of_repair = _repair(run, observed, outages.get("write"))
+    limits = [*of_repair, *claims.evaluate(experiment.expect, outages, recoveries, degraded)]
     if topology.system is None:
-        decision, claimed, checks = _check(system, run, observed, load, limits, is_real=world == "real")
+        decision, claimed, checks = _check(system, run, observed, load, limits, repaired, is_real=world == "real")
     else:
         decision, claimed, checks = _check_promises(system, run, observed, load, limits)
     expected = _expected_violation(scenario)
@@ -90,6 +101,8 @@ def judge(
         recovery=recovery.worst(recoveries),
         recoveries=recoveries,
         faults=list(run.faults),
+        repair=repaired,
+        down=_down(run, observed),
         nodes=observed.nodes,
         world=world,
         behaviour=topology.behaviour,
@@ -128,8 +141,7 @@ def violations_so_far(
     so_far = _recorded(scenario, observed, operations, events, run.recording.watches)
     claimed = [_no_crash(so_far), *check(system.checkers, so_far, is_overloaded=False)[0]]
     found = {claim.checker: claim.measured for claim in claimed if claim.held is False}
-    objects = [o for o in so_far.operations if o.store is None and o.type not in AVAILABILITY_ONLY]
-    if objects and (linear := linearizability.check_columns(Columns.of(objects))).verdict is False:
+    if so_far.epochs[-1].objects and (linear := data.linearizability(so_far.epochs)[0]).verdict is False:
         found["linearizability"] = linear.explanation[0]
     return found
 
@@ -137,6 +149,7 @@ def violations_so_far(
 def _recorded(
     scenario: Scenario, observed: Observed, operations: list[Operation], events: list[Event], watches: list[WatchRecord]
 ) -> RecordedRun:
+    epochs = split(operations, rollbacks_of(events))
     return RecordedRun(
         scenario=scenario,
         nodes=observed.nodes,
@@ -145,25 +158,61 @@ def _recorded(
         watches=watches,
         events=events,
         faults=fault_records(events),
-        facts=Facts.of(operations),
+        facts=epochs[-1].facts,
         is_recovered=observed.not_recovered is None,
         monitored=observed.monitored,
+        epochs=epochs,
+        off=observed.off,
     )
 
 
+def _repair(run: RecordedRun, observed: Observed, writes: Unavailability | None) -> tuple[Repair | None, list[Claim]]:
+    """Return the measurements of the repair, and the claims about their limits."""
+    experiment = run.scenario.experiment
+    repaired = repair.measure(
+        repair.steps_of(run.events),
+        len(experiment.steps),
+        (fault.injected_s for fault in run.faults if fault.is_permanent),
+        writes,
+        run.epochs,
+        is_verified=bool(run.epochs[1:] and observed.final_reads)
+        and not data.unverified_keys(run.epochs, run.final_reads),
+    )
+    span_s = repair.span_possible_s(run.epochs, repaired.loss) if repaired and repaired.loss else 0.0
+    return repaired, list(claims.evaluate_repair(experiment.expect, repaired, span_s))
+
+
+def _down(run: RecordedRun, observed: Observed) -> list[str]:
+    """A user's system has no final diagnosis. Its readiness probes show what is down."""
+    ready = {event.node: event.ready for event in run.events if isinstance(event, NodeReady) and not run.is_recovered}
+    unready = (node for node in run.nodes if ready.get(node.name) is False and node.name not in run.off)
+    return observed.down or sorted(f"{node.name}/{node.role}" for node in unready)
+
+
 def _check(
-    system: System, run: RecordedRun, observed: Observed, load: list[Operation], limits: list[Claim], *, is_real: bool
+    system: System,
+    run: RecordedRun,
+    observed: Observed,
+    load: list[Operation],
+    limits: list[Claim],
+    repaired: Repair | None,
+    *,
+    is_real: bool,
 ) -> tuple[verdict.Decision, list[Claim], Checks]:
     """Run every checker, and decide. `limits`: the claims of the experiment."""
-    scenario, operations, reads, facts, faults = run.scenario, run.operations, run.final_reads, run.facts, run.faults
-    # Operations on the store itself are checked against a model of etcd. Linearizability covers those on objects.
-    objects = [o for o in operations if o.store is None and o.type not in AVAILABILITY_ONLY]
-    linear = linearizability.check_columns(columns := Columns.of(objects))
-    lost = [*durability.lost_writes(objects, reads), *store_durability.lost_writes(facts, reads)]
-    unverified = durability.unverified_keys(objects, reads) + store_durability.unverified_keys(facts, reads)
+    scenario, operations, faults = run.scenario, run.operations, run.faults
+    linear, columns = data.linearizability(run.epochs)
+    lost, unverified = data.lost_writes(run.epochs, run.final_reads), data.unverified_keys(run.epochs, run.final_reads)
     too_busy, load_problems = _examine_load(run, observed, load, is_real=is_real)
     invariants, explanation = check(system.checkers, run, is_overloaded=too_busy is not None)
-    claimed = [_recovered(observed, faults), _no_crash(run), *invariants, *_served(scenario, observed), *limits]
+    claimed = [
+        *_steps(run),
+        *_recovered(run, observed),
+        _no_crash(run),
+        *invariants,
+        *_served(scenario, observed),
+        *limits,
+    ]
     if too_busy is not None:
         claimed = claims.ignore_time_limits(claimed)
     experiment = scenario.experiment
@@ -179,6 +228,8 @@ def _check(
         faults_planned=_faults_planned(scenario),
         faults_may_miss=experiment.missed_faults == "ignored",
         conviction=_expected_violation(scenario),
+        expected_down=experiment.expect.down,
+        loss=repaired and repaired.loss,
     )
     checks = Checks(
         linearizable=linear.verdict,
@@ -203,7 +254,7 @@ def _check_promises(
         problems.insert(0, too_busy)
     results = {result.checker: result for checker in system.checkers for result in checker(run)}
     promised, explanation = as_claims(results.values(), is_overloaded=too_busy is not None)
-    claimed = [*promised, _recovered(observed, run.faults), _no_early_exit(run, observed), *limits]
+    claimed = [*promised, *_steps(run), *_recovered(run, observed), _no_early_exit(run, observed), *limits]
     if too_busy is not None:
         claimed = claims.ignore_time_limits(claimed)
     decision = verdict.decide(
@@ -241,7 +292,10 @@ def _slow_s(scenario: Scenario, measured: Sequence[Operation]) -> dict[str, floa
 
 
 def _first_fault_s(run: RecordedRun, observed: Observed) -> float:
-    return min((fault.injected_s for fault in run.faults), default=observed.load_end_s)
+    """Return until when nothing disturbed the cluster: no fault, no step, and no alarm of the store."""
+    alarms_s = (event.at_s for event in run.events if isinstance(event, MemberSample) and event.alarms)
+    default_s = observed.load_start_s if run.scenario.experiment.expect.down else observed.load_end_s
+    return min([*(one.injected_s for one in run.disturbances), *alarms_s], default=default_s)
 
 
 def _faults_planned(scenario: Scenario) -> int:
@@ -311,7 +365,7 @@ def _expected_violation(scenario: Scenario) -> Conviction | None:
     claimed = scenario.experiment.expect.expected_violation
     if scenario.topology.system is not None:
         return claimed
-    return claimed if claimed is not None and claimed.engine == scenario.topology.etcd.engine else None
+    return claimed if claimed is not None and claimed.engine in (None, scenario.topology.etcd.engine) else None
 
 
 def fault_records(events: Sequence[Event]) -> list[FaultRecord]:
@@ -377,10 +431,20 @@ def _served(scenario: Scenario, observed: Observed) -> Iterator[Claim]:
         )
 
 
-def _recovered(observed: Observed, faults: Sequence[FaultRecord]) -> Claim:
-    return Claim(
+def _steps(run: RecordedRun) -> list[Claim]:
+    planned = len(run.scenario.experiment.steps)
+    return [repair.steps_claim(repair.steps_of(run.events), planned)] if planned else []
+
+
+def _recovered(run: RecordedRun, observed: Observed) -> Iterator[Claim]:
+    experiment = run.scenario.experiment
+    if experiment.expect.down:
+        yield from repair.down_claims(experiment.expect.down, observed.down)
+        return
+    expectation = "the whole cluster is ready again after the last fault" if run.faults else "the cluster stays ready"
+    yield Claim(
         checker="ready",
-        expectation="the whole cluster is ready again after the last fault" if faults else "the cluster stays ready",
+        expectation="the cluster is ready after the last step" if experiment.steps else expectation,
         measured="ready" if observed.not_recovered is None else observed.not_recovered,
         held=observed.not_recovered is None,
     )
@@ -388,7 +452,7 @@ def _recovered(observed: Observed, faults: Sequence[FaultRecord]) -> Claim:
 
 def _no_early_exit(run: RecordedRun, observed: Observed) -> Claim:
     """A user's program may exit on purpose, at its start or after a fault elsewhere. Such exits are only counted."""
-    ends = [one for one in exits.unexplained(run.events, run.faults, run.nodes) if one.at_s > observed.ready_s]
+    ends = [one for one in exits.unexplained(run.events, run.disturbances, run.nodes) if one.at_s > observed.ready_s]
     early = [one for one in ends if one.at_s < _first_fault_s(run, observed)]
     measured = f"{len(early or ends)}, first on {ends[0].node} at {ends[0].at_s:.1f} s" if ends else "none"
     return Claim(
@@ -402,10 +466,12 @@ def _no_early_exit(run: RecordedRun, observed: Observed) -> Claim:
 
 def _no_crash(run: RecordedRun) -> Claim:
     is_real = run.scenario.topology.control_plane.engine == "kubernetes"
-    crashes = exits.unexplained(run.events, run.faults, run.nodes, has_real_control_plane=is_real)
+    crashes = exits.unexplained(run.events, run.disturbances, run.nodes, has_real_control_plane=is_real)
+    down = run.scenario.experiment.expect.down  # what cannot start exits again and again
+    crashes = [one for one in crashes if not any(repair.matches(name, f"{one.node}/{one.process}") for name in down)]
     expectation = "no component exits without a fault"
     if not crashes:
-        early = len(exits.before_faults(run.events, run.faults, run.nodes))
+        early = len(exits.before_faults(run.events, run.disturbances, run.nodes))
         measured = f"none, except {early} by design before the first fault, as after a lost Lease" if early else "none"
         return Claim(checker="crash", expectation=expectation, measured=measured, held=True)
     first = crashes[0]

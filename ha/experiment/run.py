@@ -30,9 +30,11 @@ from ha.history import Operation
 from ha.history.result import ArrivalCounts, NodeRecord
 from ha.spec import Experiment, Scenario
 from ha.spec.comparison import SettlingExperiment
+from ha.spec.expect import CLUSTER
 from ha.spec.machines import machines
 from ha.spec.vocabulary import NetworkName
 from ha.system import NotReadyError, Running, StartFailedError, System, bring_up
+from ha.system.protocols import Diagnosable
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
 from ha.world import Host, Random, World
 from ha.world.real.machine_load import sample_timers
@@ -62,8 +64,12 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     """Why the healed core did not serve while other nodes were broken. None: it did, or the experiment has no core."""
     not_recovered: str | None = None
     """Why recovery timed out. None: it did not."""
+    down: list[str] = []
+    """What was down when recovery timed out."""
+    off: list[str] = []
+    """The nodes that are lost or switched off at the end."""
     final_reads: list[Operation] = []
-    """A consistent read of every key after recovery. Empty if the cluster did not recover."""
+    """A consistent read of every key at the end. Empty if the cluster could not be read."""
     arrivals: dict[str, ArrivalCounts] = {}
     memory_bytes: dict[str, int] = {}
     lost_frames: int = 0
@@ -156,11 +162,9 @@ class _Run:
                 start_s = record.now_s()
                 end_s, core_failed = await self._disturb(host, load)
                 load_s = record.now_s() - start_s
-                final_reads = []
                 record.phase("recovery")
-                if (not_recovered := await self._recover(host)) is None:
-                    final_reads = await load.read_back()
-                    await running.inspect(host, record.log, self._experiment, final_reads)
+                not_recovered = await self._recover(host)
+                down, final_reads = await self._inspect(host, load, is_recovered=not_recovered is None)
         record.phase("down")
         return Observed(
             nodes=self._supervisor.records(),
@@ -169,6 +173,8 @@ class _Run:
             load_end_s=end_s,
             core_failed=core_failed,
             not_recovered=not_recovered,
+            down=down,
+            off=[node for node in self._supervisor.nodes if not self._supervisor.is_on(node)],
             final_reads=final_reads,
             arrivals={name: _count(arrivals, load_s) for name, arrivals in load.arrivals.items()},
             memory_bytes=memory,
@@ -221,6 +227,23 @@ class _Run:
             runner = StepRunner(self._running, self._topology, host, self._recording.log, random)
             self._has_failed_step = not await runner.run_procedure(run.experiment, run.injector)
         return not self._has_failed_step
+
+    async def _inspect(
+        self, host: Host, load: LoadGenerator, *, is_recovered: bool
+    ) -> tuple[list[str], list[Operation]]:
+        """Return what is down, and the final reads. After a repair, a cluster that serves is read even if it is not
+        ready.
+        """
+        running, experiment = self._running, self._experiment
+        if is_recovered:
+            final_reads = await load.read_back()
+            await running.inspect(host, self._recording.log, experiment, final_reads)
+            return [], final_reads
+        if not isinstance(running, Diagnosable):
+            return [], []
+        down = await running.find_down(host)
+        is_readable = CLUSTER not in down and bool(experiment.steps or experiment.expect.down)
+        return down, await load.read_back() if is_readable else []
 
     async def _recover(self, host: Host) -> str | None:
         """Wait until the cluster is ready again. Returns what is missing if it is not."""

@@ -7,12 +7,13 @@ nothing. These functions work on bytes and do no I/O.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 import msgspec
 
-from ha.history import Event, Operation
+from ha.history import Event, Operation, Rollback
 from ha.history.watch import WatchRecord
 
 T = TypeVar("T")
@@ -47,6 +48,18 @@ def decode_operations(data: bytes, source: str = "history.jsonl") -> Lines[Opera
 def decode_events(data: bytes, source: str = "events.jsonl") -> Lines[Event]:
     """Raises HistoryFormatError."""
     return _decode(_events, data, source)
+
+
+def decode_rollbacks(data: bytes, source: str = "events.jsonl") -> list[Rollback]:
+    """Return the rollbacks among events, in order. Other lines are not read. Raises HistoryFormatError."""
+    found = []
+    for number, line in enumerate(data.split(b"\n"), start=1):
+        if re.search(rb'"event"\s*:\s*"rollback"', line):
+            try:
+                found.append(msgspec.json.decode(line, type=Rollback))
+            except (msgspec.DecodeError, UnicodeDecodeError) as error:
+                raise HistoryFormatError(f"{source}:{number}: {error}") from error
+    return sorted(found, key=lambda rollback: rollback.at_s)
 
 
 def decode_watches(data: bytes, source: str = "watches.jsonl") -> Lines[WatchRecord]:

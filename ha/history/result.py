@@ -270,7 +270,7 @@ class AbandonedWrite(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Loss(msgspec.Struct, frozen=True, kw_only=True):
-    """The acknowledged writes of the workloads that the repairs of a run discarded. Defined in `ha.check.epochs`."""
+    """The acknowledged writes of the workloads that the repairs of a run discarded. Defined in `ha.check.repair`."""
 
     writes: int
     uncertain: int = 0
@@ -376,8 +376,8 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     repair: Repair | None = None
     """None: the run had no steps."""
     down: list[str] = []
-    """What does not work at the end, sorted: ``cluster`` if it serves no consistent read, and each ``node/component``.
-    Nodes that a permanent fault destroyed or a step removed are not listed."""
+    """What does not work at the end, sorted: ``cluster`` if it accepts no write, and each ``node/component``.
+    Nodes that are lost or switched off are not listed."""
     nodes: list[NodeRecord]
     world: str
     engine: str

@@ -26,6 +26,7 @@ from ha.spec import (
 )
 from ha.spec.catalogue import SYSTEMS, catalogue, kind_in
 from ha.spec.durations import format_duration
+from ha.spec.expect_rules import bounds as repair_bounds
 from ha.spec.faults import FAULT_KINDS, describe_moment
 from ha.spec.load import load, load_topology
 from ha.spec.problems import Problems
@@ -175,7 +176,7 @@ def _systems() -> Iterator[str]:
 
 
 def _section(spec: Experiment) -> str:
-    if spec.expect.expected_violation is not None:
+    if (violation := spec.expect.expected_violation) is not None and violation.engine is not None:
         return "engine"
     kinds = [FAULT_KINDS[fault.fault] for fault in spec.faults]
     if any(kind.link for kind in kinds):
@@ -228,7 +229,16 @@ def _limits(expect: Expect) -> Iterator[str]:
         yield f"{phase.replace('_', ' ')} {_limit(bound)}"
     if expect.expected_violation is not None:
         engine, by = expect.expected_violation.engine, expect.expected_violation.by
-        yield f"{by} finds a violation of {engine}; on any other engine (`--engine`) the invariants hold"
+        others = f" of {engine}; on any other engine (`--engine`) the invariants hold" if engine else ""
+        yield f"{by} finds a violation{others}"
+    yield from (
+        f"{path.removeprefix('expect.').replace('.', ' ')} {_limit(bound)}" for path, bound in repair_bounds(expect)
+    )
+    if expect.lost is not None and (writes := expect.lost.writes) is not None:
+        counts = (("at least", writes.at_least), ("at most", writes.at_most))
+        yield "lost writes " + " and ".join(f"{word} {count}" for word, count in counts if count is not None)
+    if expect.down:
+        yield f"down at the end: {', '.join(expect.down)}"
 
 
 def _limit(bound: Bound) -> str:

@@ -16,6 +16,9 @@ from ha.spec.vocabulary import (
     Seconds,
 )
 
+CLUSTER = "cluster"
+"""In `Expect.down` and in results: the cluster accepts no write."""
+
 
 class Bound(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Limits of a duration."""

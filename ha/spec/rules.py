@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
-from ha.spec import faults, operator_rules, step_rules, system_rules
+from ha.spec import expect_rules, faults, operator_rules, step_rules, system_rules
 from ha.spec.durations import format_duration
 from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engines
 from ha.spec.expect import Bound
@@ -147,6 +147,7 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
     for path, bound in _bounds(spec):
         _check_bound(path, bound, report)
     check_measurable(spec, report)
+    expect_rules.experiment(spec, report)
     if spec.expect.recovery and not spec.faults:
         report("expect.recovery", "there is no fault to recover from", allowed="at least one fault")
     claimed = spec.expect.expected_violation
@@ -206,6 +207,7 @@ def _bounds(spec: Experiment) -> Iterator[tuple[str, Bound]]:
         yield from ((f"{path}.{n}", b) for n, b in [("longest", limits.longest), ("total", limits.total)] if b)
     for phase, bound in spec.expect.recovery.items():
         yield f"expect.recovery.{phase}", bound
+    yield from expect_rules.bounds(spec.expect)
 
 
 def _check_bound(path: str, bound: Bound, report: Report) -> None:
@@ -222,6 +224,7 @@ def _check_bound(path: str, bound: Bound, report: Report) -> None:
 def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     """Report targets, workloads and expectations that the topology does not support."""
     operator_rules.check_has_api(topology, spec, report)
+    expect_rules.combination(topology, spec, report)
     for i, fault in enumerate(step_rules.with_stand_ins(topology, spec)):
         _check_fault(topology, fault, f"faults[{i}]", report)
     step_rules.combination(topology, spec, report)
@@ -414,7 +417,7 @@ def advice(scenario: Scenario) -> list[str]:
     has_paths = any("/" in name or name.endswith((".yaml", ".yml")) for name in spec.topologies)  # maybe to this one
     if topology.name not in spec.topologies and not has_paths:
         notes.append(f"{spec.name} makes its claim for {', '.join(spec.topologies)}, not for {topology.name}")
-    if (claimed := spec.expect.expected_violation) is not None and claimed.engine != topology.etcd.engine:
+    if (claimed := spec.expect.expected_violation) and claimed.engine not in (None, topology.etcd.engine):
         notes.append(f"{spec.name} expects a violation of {claimed.engine}; {topology.etcd.engine} must have none")
     if topology.control_plane.engine == "kubernetes" and nearest_preset(topology.timings) == "fast":
         notes.append("a real API server starts no sooner with fast timings, and drops a silent member no sooner")

@@ -114,7 +114,8 @@ def check_on_kubernetes(spec: Experiment, report: Report) -> None:
         if workload.type in SYSTEM_ONLY:
             allowed = ", ".join(name for name in WORKLOADS if name not in SYSTEM_ONLY)
             report(f"workloads[{i}].type", f"a {workload.type} workload needs a file of kind System", allowed=allowed)
-    if spec.expect.expected_violation is not None and spec.expect.expected_violation.engine is None:
+    is_procedure = bool(spec.steps) or any(fault.is_permanent for fault in spec.faults)
+    if (violation := spec.expect.expected_violation) is not None and violation.engine is None and not is_procedure:
         report(f"{spec.expect.violation_path}.engine", "is missing", allowed="one of " + ", ".join(get_args(Engine)))
 
 

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol, runtime_checkable
 
 from ha.history import Event, Operation
 from ha.spec import Experiment, Scenario, Step, Topology
@@ -77,6 +77,15 @@ class Running(Protocol):
 
     async def inspect(self, host: Host, log: EventLog, experiment: Experiment, reads: Sequence[Operation]) -> None:
         """Record the state after recovery, for the checkers. `reads`: the final reads of the workloads."""
+        ...
+
+
+@runtime_checkable
+class Diagnosable(Protocol):
+    """A `Running` that can find out why it is not ready."""
+
+    async def find_down(self, host: Host) -> list[str]:
+        """Return what is down now: see `ha.history.result.Result.down`."""
         ...
 
 

@@ -13,7 +13,7 @@ import trio
 from msgspec.structs import replace
 
 from ha.cluster.workloads.context import ClusterContext
-from ha.cluster.workloads.watchers import ApiWatcher, Interest, StoreWatcher, Watcher, objects
+from ha.cluster.workloads.watchers import ANY_MEMBER, ApiWatcher, Interest, StoreWatcher, Watcher, objects
 from ha.concurrency import background, gather
 from ha.etcd.errors import EtcdError
 from ha.history import Operation
@@ -31,7 +31,7 @@ _ALL_KEYS = Interest(key="a", range_end="{")
 """All keys that clients of etcd write. Each begins with the name of its workload."""
 _STORE_WORKLOADS: tuple[WorkloadType, ...] = ("store", "put", "lock")
 _API_WORKLOADS: tuple[WorkloadType, ...] = ("register", "create")
-_ANY_MEMBER, _API = "any member", "API"
+_API = "API"
 
 
 class Watch(Driver):
@@ -69,16 +69,15 @@ class Watch(Driver):
     def _watcher(self, number: int) -> Watcher:
         """Return one watcher. The servers take turns, and a server gets another interest in each round."""
         context = self._context
-        servers = [*context.members, _ANY_MEMBER, *([_API] if self._names(*_API_WORKLOADS) else [])]
+        servers = [*context.members, ANY_MEMBER, *([_API] if self._names(*_API_WORKLOADS) else [])]
         round_, place = divmod(number, len(servers))
         server = servers[place]
         if server == _API:
             registers = self._names("register")
             return ApiWatcher(context, number, name=f"{registers[0]}-0" if registers and round_ % 2 else None)
-        members = list(context.members.values()) if server == _ANY_MEMBER else [context.members[server]]
         interests = self._interests()
         interest = interests[(round_ + place) % len(interests)]
-        return StoreWatcher(context, number, server=server, members=members, interest=interest)
+        return StoreWatcher(context, number, server=server, interest=interest)
 
     def _interests(self) -> list[Interest]:
         """Return what to watch in etcd: the keys of its own clients, and the objects of API clients."""

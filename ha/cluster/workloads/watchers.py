@@ -31,6 +31,7 @@ from ha.world import Address
 
 API_WATCH_S = 3.0
 """Duration of one watch of the API. The server then ends it with a bookmark, and it is resumed."""
+ANY_MEMBER = "any member"
 _GONE = 410
 
 
@@ -134,26 +135,35 @@ class Watcher(ABC):
 
 
 class StoreWatcher(Watcher):
-    """A watcher of etcd. With a single address in `members`, it stays with that member."""
+    """A watcher of etcd. It stays with its `server` until that member is lost or removed, and then uses any member."""
 
-    def __init__(
-        self, context: ClusterContext, number: int, *, server: str, members: Sequence[Address], interest: Interest
-    ) -> None:
+    def __init__(self, context: ClusterContext, number: int, *, server: str, interest: Interest) -> None:
         super().__init__(context, number)
+        self._context = context
         self._server = server
         self._interest = interest
-        self._client = EtcdClient(context.host.net, members, timeout_s=context.timeout_s)
+        self._clients: dict[tuple[Address, ...], EtcdClient] = {}
 
     async def newest_revision(self) -> int:
-        return (await self._client.range(self._interest.key.encode())).revision
+        return (await self._client().range(self._interest.key.encode())).revision
 
     async def aclose(self) -> None:
-        await self._client.aclose()
+        for client in self._clients.values():
+            await client.aclose()
+
+    def _client(self) -> EtcdClient:
+        context = self._context
+        if self._server not in context.members:
+            self._server = ANY_MEMBER
+        addresses = tuple(one for name, one in context.members.items() if self._server in (name, ANY_MEMBER))
+        if addresses not in self._clients:
+            self._clients[addresses] = EtcdClient(context.host.net, list(addresses), timeout_s=context.timeout_s)
+        return self._clients[addresses]
 
     async def _watch(self) -> None:
         interest = self._interest
         resumed = bool(self._position)
-        async with self._client.watch(
+        async with self._client().watch(
             interest.key.encode(),
             interest.range_end.encode(),
             start_revision=self._position + 1 if resumed else 0,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
-from ha.history import Operation
+from ha.history import Operation, Rollback
 from ha.history.calls import Call
 from ha.history.columns import Columns
 from ha.history.jsonl import HistoryFormatError
@@ -37,6 +37,8 @@ class History:
     """Operations on the store itself."""
     transactions: Sequence[Operation] = ()
     """Transactions on lists."""
+    rollbacks: Sequence[Rollback] = ()
+    """Those of the run that recorded the history, in order."""
     initial: str | None = None
     """The value of every key at the beginning, for `calls`."""
     unit: Unit = "line"

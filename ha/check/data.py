@@ -1,0 +1,36 @@
+"""Linearizability and durability of a whole run: those of each of its epochs (`ha.check.epochs`)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ha.check import durability, store_durability
+from ha.check.durability import LostWrite
+from ha.check.epochs import Epoch
+from ha.check.linearizability import Linearizability, check_columns
+from ha.history import Operation
+from ha.history.columns import Columns
+
+
+def linearizability(epochs: Sequence[Epoch]) -> tuple[Linearizability, Columns]:
+    """Return the worst result for the operations on objects, and those of its epoch. The store has its own model."""
+    results = [(check_columns(columns), columns) for columns in (Columns.of(epoch.objects) for epoch in epochs)]
+    return min(results, key=lambda result: (False, None, True).index(result[0].verdict))
+
+
+def lost_writes(epochs: Sequence[Epoch], final_reads: Sequence[Operation]) -> list[LostWrite]:
+    """Return the lost writes that no rollback explains."""
+    *earlier, last = epochs
+    lost = [
+        *(one for epoch in earlier for one in durability.lost_writes(epoch.objects, [])),
+        *durability.lost_writes(last.objects, final_reads),
+        *store_durability.lost_writes(last.facts, final_reads),
+    ]
+    return list({id(one.write): one for one in lost}.values())
+
+
+def unverified_keys(epochs: Sequence[Epoch], final_reads: Sequence[Operation]) -> list[str]:
+    """Return the keys that must exist at the end, and have no final read."""
+    last = epochs[-1]
+    of_objects = durability.unverified_keys(last.objects, final_reads)
+    return of_objects + store_durability.unverified_keys(last.facts, final_reads)

@@ -1,0 +1,146 @@
+"""A repair: how long its steps took, what it lost, and what stays down.
+
+It begins with the first permanent fault, or with the first step that changes the cluster. Writes are back at the end of
+the last outage that began before the last step had ended.
+
+The *loss* is every acknowledged write that the last epoch does not inherit (`ha.check.epochs`). It is no violation, and
+has no limit unless the experiment sets one: the operator chose the snapshot. Every other lost write is a violation.
+
+For the other checkers, a step is a fault that lasts as long as the step: it may end processes and cause outages.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from math import inf
+
+from ha.check.availability import PAUSE_S
+from ha.check.epochs import Epoch, changes_of, is_acknowledged_write, revision_of
+from ha.check.summary import ended_s
+from ha.history import Event, Operation, StepEvent
+from ha.history.result import AbandonedWrite, Claim, FaultRecord, Loss, Repair, Unavailability
+from ha.spec.expect import CLUSTER
+
+ALL_STEPS = "every step succeeds"
+_SHOWN = 100
+_VALUE_LENGTH = 80
+_READ_ONLY = ("wait", "save-snapshot")
+
+
+def steps_of(events: Iterable[Event]) -> list[StepEvent]:
+    return [event for event in events if isinstance(event, StepEvent)]
+
+
+def steps_as_faults(events: Iterable[Event]) -> list[FaultRecord]:
+    """Return the steps that may disturb the cluster. Step 0 has the index -1, step 1 has -2, and so on."""
+    return [
+        FaultRecord(
+            index=-1 - step.index,
+            fault=step.step,
+            target=step.target,
+            nodes=step.nodes,
+            injected_s=step.at_s,
+            undone_s=step.at_s + step.took_s,
+            attested=True,
+        )
+        for step in steps_of(events)
+        if step.step != "wait"
+    ]
+
+
+def is_step(fault: FaultRecord) -> bool:
+    return fault.index < 0
+
+
+def measure(
+    steps: Sequence[StepEvent],
+    steps_planned: int,
+    permanent_s: Iterable[float],
+    writes: Unavailability | None,
+    epochs: Sequence[Epoch],
+    *,
+    is_verified: bool,
+) -> Repair | None:
+    """Return None without steps. `permanent_s`: when permanent faults began. `is_verified`: all keys were read back."""
+    if not steps:
+        return None
+    changing_s = (step.at_s for step in steps if step.step not in _READ_ONLY)
+    start_s = min([*permanent_s, *changing_s], default=steps[0].at_s)
+    end_s = max(start_s, steps[-1].at_s + steps[-1].took_s)
+    writes_s = None
+    if writes is not None:
+        outages = [one for one in writes.windows if one.end_s > start_s and one.start_s <= end_s + PAUSE_S]
+        if not (outages and writes.open_ended and outages[-1] == writes.windows[-1]):
+            writes_s = outages[-1].end_s - start_s if outages else 0.0
+    return Repair(
+        start_s=start_s,
+        steps_s=end_s - start_s if sum(step.is_done for step in steps) >= steps_planned else None,
+        writes_s=writes_s,
+        rollbacks=[epoch.start for epoch in epochs if epoch.start is not None],
+        loss=loss(epochs, is_verified=is_verified) if epochs[1:] else None,
+    )
+
+
+def loss(epochs: Sequence[Epoch], *, is_verified: bool) -> Loss:
+    lost: list[Operation] = []
+    span_s, uncertain = 0.0, 0
+    for number, epoch in enumerate(epochs[:-1]):
+        writes = sorted(filter(is_acknowledged_write, epoch.own), key=ended_s)
+        gone = [write for write in writes if revision_of(write) > epochs[-1].kept.get(number, 0)]
+        lost += gone
+        span_s += ended_s(gone[-1]) - ended_s(gone[0]) if gone else 0.0
+        uncertain += sum(map(is_acknowledged_write, epoch.unplaced)) + sum(not revision_of(one) for one in writes)
+    shown = (
+        AbandonedWrite(key=key, value=value and value[:_VALUE_LENGTH], revision=revision, acknowledged_s=ended_s(write))
+        for write in lost
+        for key, value, revision in changes_of(write)
+    )
+    return Loss(
+        writes=len(lost),
+        uncertain=uncertain,
+        span_s=span_s,
+        first_s=ended_s(lost[0]) if lost else None,
+        last_s=ended_s(lost[-1]) if lost else None,
+        keys=len({key for write in lost for key, _, _ in changes_of(write)}),
+        shown=list(islice(shown, _SHOWN)),
+        is_verified=is_verified,
+    )
+
+
+def span_possible_s(epochs: Sequence[Epoch], found: Loss) -> float:
+    """Return the span of the loss if all uncertain writes belong to it."""
+    if not found.uncertain:
+        return found.span_s
+    times_s = [ended_s(write) for epoch in epochs for write in epoch.unplaced if is_acknowledged_write(write)]
+    if len(times_s) < found.uncertain:
+        return inf
+    times_s += [at_s for at_s in (found.first_s, found.last_s) if at_s is not None]
+    return max(times_s) - min(times_s)
+
+
+def steps_claim(steps: Sequence[StepEvent], planned: int) -> Claim:
+    failed = next((step for step in steps if not step.is_done), None)
+    if failed is not None:
+        measured = f"step {failed.index + 1} ({failed.name or failed.step}): {failed.error or failed.outcome}"
+        at_s = failed.at_s + failed.took_s
+        return Claim(checker="repair", expectation=ALL_STEPS, measured=measured, held=False, at_s=at_s)
+    held = True if len(steps) >= planned else None
+    return Claim(checker="repair", expectation=ALL_STEPS, measured=f"{len(steps)} of {planned}", held=held)
+
+
+def matches(expected: str, down: str) -> bool:
+    """Report whether an entry of ``expect.down`` names `down`, which is ``cluster`` or ``node/component``."""
+    return expected in (down, *down.split("/"))
+
+
+def down_claims(expected: Sequence[str], down: Sequence[str]) -> Iterator[Claim]:
+    """Yield the claims of an experiment that expects that something stays down."""
+    measured = f"down: {', '.join(down) or 'nothing'}"
+    for name in expected:
+        held = any(matches(name, one) for one in down)
+        expectation = f"{'the cluster' if name == CLUSTER else name} stays down"
+        yield Claim(checker="repair", expectation=expectation, measured=measured, held=held)
+    if CLUSTER not in expected:
+        held = all(any(matches(name, one) for name in expected) for one in down)
+        yield Claim(checker="ready", expectation="everything else is ready at the end", measured=measured, held=held)

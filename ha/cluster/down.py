@@ -1,0 +1,66 @@
+"""Finds what is down in a cluster that did not become ready."""
+
+from __future__ import annotations
+
+from contextlib import aclosing
+
+from ha.cluster.plan import Plan
+from ha.cluster.view import is_api_server_ready, member_status
+from ha.concurrency import gather
+from ha.etcd.client import EtcdClient
+from ha.etcd.errors import EtcdError
+from ha.http import Client, HttpError
+from ha.kube.client import KubeClient
+from ha.kube.conditions import condition_status
+from ha.kube.errors import ApiError
+from ha.kube.kinds import CONFIG_MAP, NODE
+from ha.kube.meta import name_of
+from ha.spec.expect import CLUSTER
+from ha.world import Host
+
+_TIMEOUT_S = 2.0
+_ATTEMPTS = 3
+"""Of a write. A client or a load balancer may try a server that is down first."""
+_PROBE_KEY = b"ha-ready"
+
+
+async def find_down(host: Host, plan: Plan, nodes: set[str]) -> list[str]:
+    """Return the value of `ha.history.result.Result.down`. `nodes`: those that are on.
+
+    A member is down without a leader, an API server if it is not ready, and a kubelet if its Node is not Ready.
+    """
+
+    async def probe(part: tuple[str, str]) -> bool:
+        node, component = part
+        addresses = plan.members if component == "etcd" else plan.api_servers
+        async with aclosing(Client(host.net, addresses[node])) as client:
+            if component != "etcd":
+                return await is_api_server_ready(client, timeout_s=_TIMEOUT_S)
+            status = await member_status(client, timeout_s=_TIMEOUT_S)
+            return status is not None and status.leader_id not in ("", "0")
+
+    parts = [(node, "etcd") for node in plan.members if node in nodes]
+    parts += [(node, "kube-apiserver") for node in plan.api_servers if node in nodes]
+    down = ["/".join(part) for part, is_up in zip(parts, await gather(probe, parts), strict=True) if not is_up]
+    for _ in range(_ATTEMPTS):
+        try:
+            unready = await _write(host, plan, nodes)
+        except (ApiError, EtcdError, HttpError) as error:
+            host.log("the cluster accepts no write", error=str(error))
+        else:
+            return sorted([*down, *(f"{node}/kubelet" for node in unready)])
+    return sorted([*down, CLUSTER])
+
+
+async def _write(host: Host, plan: Plan, nodes: set[str]) -> list[str]:
+    """Write as a client does, and return the Nodes that are not Ready. Raises the errors of the client."""
+    if plan.endpoint is None:
+        members = [plan.members[node] for node in plan.voters if node in nodes] or list(plan.members.values())
+        async with aclosing(EtcdClient(host.net, members, timeout_s=_TIMEOUT_S)) as store:
+            await store.put(_PROBE_KEY, b"")
+        return []
+    async with aclosing(KubeClient(host.net, plan.endpoint, user_agent="ha-cluster", timeout_s=_TIMEOUT_S)) as client:
+        await client.create(CONFIG_MAP, {"metadata": {"generateName": "ha-ready-"}}, "kube-system")
+        listed = (await client.list(NODE)).items
+    ready = {name_of(node) for node in listed if condition_status(node, "Ready") == "True"}
+    return [node for node in plan.kubernetes_nodes if node in nodes and node not in ready]

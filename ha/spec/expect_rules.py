@@ -1,0 +1,73 @@
+"""Checks what an experiment expects of its repair."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ha.spec.expect import CLUSTER, Bound, Expect, LossBounds
+from ha.spec.model import Experiment, Topology
+from ha.spec.problems import Report, join_or
+from ha.spec.targets import added_nodes
+
+_OBSERVED = ("etcd", "kube-apiserver", "kubelet")
+"""The components that can be found down."""
+_ROLLBACKS = "a step restore-snapshot or force-new-cluster, or run with 'restores'"
+
+
+def bounds(expect: Expect) -> Iterator[tuple[str, Bound]]:
+    """Yield the limits of durations, with their paths."""
+    repair, lost = expect.repair, expect.lost
+    found = {
+        "repair.steps": repair and repair.steps,
+        "repair.writes": repair and repair.writes,
+        "lost.span": lost and lost.span,
+    }
+    return ((f"expect.{name}", bound) for name, bound in found.items() if bound)
+
+
+def experiment(spec: Experiment, report: Report) -> None:
+    expect = spec.expect
+    if expect.violation is not None and expect.conviction is not None:
+        report("expect.conviction", "is another name of 'violation', which is set too", allowed="one of them")
+    has_rollback = any(step.restores or step.step in ("restore-snapshot", "force-new-cluster") for step in spec.steps)
+    if (violation := expect.expected_violation) and violation.by == "abandoned-history" and not has_rollback:
+        report(f"{expect.violation_path}.by", "no step abandons a history", allowed=_ROLLBACKS)
+    if expect.repair is not None:
+        if not spec.steps:
+            report("expect.repair", "there is no step", allowed="at least one step")
+        elif expect.repair.steps is None and expect.repair.writes is None:
+            report("expect.repair", "sets no limit", allowed="steps, writes")
+    if expect.lost is not None and not has_rollback:
+        report("expect.lost", "no step may lose a write, so any loss is a violation", allowed=_ROLLBACKS)
+    elif expect.lost is not None:
+        _check_loss(expect.lost, report)
+
+
+def _check_loss(lost: LossBounds, report: Report) -> None:
+    writes = lost.writes
+    if writes is None:
+        if lost.span is None:
+            report("expect.lost", "sets no limit", allowed="writes, span")
+    elif writes.at_least is None and writes.at_most is None:
+        report("expect.lost.writes", "sets no limit", allowed="at_most, at_least or both")
+    elif writes.at_most is not None and (writes.at_least or 0) > writes.at_most:
+        report("expect.lost.writes", "at_least is more than at_most", allowed="at_least <= at_most")
+
+
+def combination(topology: Topology, spec: Experiment, report: Report) -> None:
+    if spec.expect.down and topology.system is not None:
+        report("expect.down", f"the System {topology.system.name!r} does not support it", allowed="no 'down'")
+        return
+    roles = {**topology.node_roles, **added_nodes(topology, spec.steps)} if spec.expect.down else {}
+    of_role = {
+        "etcd": ["etcd"],
+        "worker": ["kubelet"],
+        "control-plane": [one for one in _OBSERVED if one != "etcd" or topology.etcd_role == "control-plane"],
+    }
+    parts = [(node, component) for node, role in roles.items() for component in of_role.get(role, ())]
+    known = {CLUSTER, *(name for part in parts for name in (*part, "/".join(part)))}
+    for i, name in enumerate(spec.expect.down):
+        if name not in known:
+            components = [one for one in _OBSERVED if one in known]
+            allowed = join_or([CLUSTER, *components, f"a node such as {parts[0][0]}", "/".join(parts[0])])
+            report(f"expect.down[{i}]", f"found {name!r}", allowed=allowed)
