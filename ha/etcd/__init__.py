@@ -13,6 +13,7 @@ Read it in this order:
     service         the API over consensus
     watch_stream    the watches of one client
     wire, gateway   the JSON gateway: its format, and its HTTP routes
+    cluster_api     its routes for the membership and the leader
     messages, rpc   the gRPC API: its protobuf messages, and its methods
     backup, bolt    snapshots in the file format of the real etcd
     maintenance     the routes of alarms, defragmentation and snapshots
@@ -26,3 +27,5 @@ place of our member.
 
 SERVING, REFUSED = "serving clients", "refused to start"
 """Log messages of a member: it accepts clients; its journal is damaged. `ha status` reads them."""
+REMOVED = "the member has been permanently removed from the cluster"
+"""The last log message of a member that was removed, as in etcd."""

@@ -8,7 +8,7 @@ to the leader's client URL. A forwarded request is never forwarded again.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable
 from math import inf
 from typing import TypeAlias, TypeVar
 
@@ -26,7 +26,6 @@ from ha.etcd.api import (
     LeaseKeepAliveRequest,
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
-    Member,
     OpResult,
     PutRequest,
     RangeRequest,
@@ -34,6 +33,7 @@ from ha.etcd.api import (
     WatchRequest,
     WatchResult,
 )
+from ha.etcd.cluster_api import ClusterApi
 from ha.etcd.errors import INVALID_ARGUMENT, NO_LEADER, TIMEOUT, EtcdError
 from ha.etcd.health import health_routes
 from ha.etcd.machine import EtcdMachine
@@ -44,14 +44,13 @@ from ha.etcd.watch import WatchHub
 from ha.etcd.watch_stream import WatchStream
 from ha.etcd.wire import (
     PROGRESS_HEADER,
-    Encoder,
     MalformedError,
     decode,
     encode_error,
     encode_stream_error,
     split_values,
 )
-from ha.http import Client, HttpError, Request, Response, Send, StreamingResponse
+from ha.http import HttpError, Request, Response, Send, StreamingResponse
 from ha.metrics import Metrics
 from ha.world import Host
 
@@ -60,6 +59,7 @@ ETCD_VERSION = "3.5.16"
 _FORWARDED = "ha-forwarded"
 _FORWARD_RETRY_S = 0.05
 """Pause before a lease request is forwarded again, as in etcd's ``LeaseRenew``."""
+_FOR_LEARNERS = ("/v3/maintenance/status", "/v3/maintenance/snapshot")
 _READS = ("GET", "HEAD")
 _TEXT = "text/plain; charset=utf-8"
 
@@ -76,22 +76,21 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Gateway:
-    """Handles the HTTP requests of one member. `peers` are clients of the other members, by name."""
+    """Handles the HTTP requests of one member."""
 
     def __init__(
         self,
         host: Host,
         service: EtcdService,
         hub: WatchHub,
-        encoder: Encoder,
-        members: Mapping[str, Member],
-        peers: Mapping[str, Client],
+        cluster: ClusterApi,
         timing: Timing,
     ) -> None:
-        self.encoder = encoder
+        self.cluster = cluster
+        self.encoder = encoder = cluster.encoder
         self._host = host
         self._service, self._hub = service, hub
-        self._members, self._peers, self._timing = members, peers, timing
+        self._timing = timing
         self._posts: dict[str, _Route] = {
             "/v3/kv/range": self._operation(RangeRequest, service.range),
             "/v3/kv/put": self._operation(PutRequest, service.put),
@@ -103,7 +102,7 @@ class Gateway:
             "/v3/maintenance/status": self._maintenance_status,
             **Maintenance(host.disk, service, encoder).routes,
             "/v3/maintenance/hash": self._maintenance_hash,
-            "/v3/cluster/member/list": self._member_list,
+            **cluster.routes,
         }
         leases = {
             "grant": self._lease_grant,
@@ -128,6 +127,8 @@ class Gateway:
                 return Response(405, b"Method Not Allowed\n", _TEXT)
             return Response(404, b"Not Found\n" if path.startswith("/v3/") else b"404 page not found\n", _TEXT)
         try:
+            if method == "POST" and self.cluster.is_learner and path not in _FOR_LEARNERS:
+                self.cluster.reject_on_learner(decode(RangeRequest, request.body) if path == "/v3/kv/range" else None)
             if method == "POST" and path != "/v3/watch" and _requires_leader(request):
                 self._service.require_leader()
             return await route(request)
@@ -222,7 +223,7 @@ class Gateway:
     async def _forward_once(self, request: Request) -> Response | None:
         if self._service.status.leader is None:
             await self._service.barrier()  # returns after the election
-        client = self._peers.get(self._service.status.leader or "")
+        client = self.cluster.client_of(self._service.status.leader or "")
         if client is None or _FORWARDED in request.headers:
             return None
         response = await client.request(
@@ -237,7 +238,7 @@ class Gateway:
         status, machine, store = self._service.status, self._service.machine, self._service.machine.store
         fields: dict[str, object] = {"version": ETCD_VERSION, "dbSize": str(machine.space.size_bytes)}
         if status.leader is not None:
-            fields["leader"] = str(self._members[status.leader].id)
+            fields["leader"] = str(self.cluster.id_of(status.leader))
         fields |= {"raftIndex": str(status.commit_index), "raftTerm": str(status.term)}
         fields |= {"raftAppliedIndex": str(status.applied_index), "dbSizeInUse": str(used_bytes(store))}
         if machine.alarms:
@@ -254,14 +255,6 @@ class Gateway:
             fields["compact_revision"] = str(compact_revision)
         return Response(200, self.encoder.other(self._service.revision, self._term, fields))
 
-    async def _member_list(self, request: Request) -> Response:
-        decode(EmptyRequest, request.body)
-        members = [
-            {"ID": str(m.id), "name": m.name, "peerURLs": m.peer_urls, "clientURLs": m.client_urls}
-            for m in self._members.values()
-        ]
-        return Response(200, self.encoder.other(0, self._term, {"members": members}))
-
     async def _version(self, _request: Request) -> Response:
         return Response(200, orjson.dumps({"etcdserver": ETCD_VERSION, "etcdcluster": ETCD_VERSION}))
 
@@ -277,7 +270,7 @@ class Gateway:
         if sum(self._service.syncs_s.counts):
             metrics.histogram("etcd_disk_wal_fsync_duration_seconds", self._service.syncs_s)
         for name, peer in self._service.peers.items():
-            member = f"{self._members[name].id:x}"
+            member = f"{self.cluster.id_of(name):x}"
             metrics.histogram("etcd_network_peer_round_trip_time_seconds", peer.round_trips_s, To=member)
             metrics.counter("etcd_network_peer_sent_bytes_total", peer.sent_bytes, To=member)
             metrics.counter("etcd_network_peer_received_bytes_total", peer.received_bytes, From=member)

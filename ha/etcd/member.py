@@ -4,14 +4,13 @@ The client port serves gRPC and the JSON gateway. The first bytes of a connectio
 
 `serve` assembles and runs them, and reports that it has started when clients can connect. The store is in memory; only
 the log is on disk, managed by `ha.raft`. The process ends with an exception if its disk fails or its journal is
-damaged, because such a member cannot keep its promises.
+damaged, because such a member cannot keep its promises. A member that was removed exits with 0, as etcd does.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable
 from functools import partial
-from hashlib import sha1
 from math import ceil
 from typing import Literal
 
@@ -19,25 +18,39 @@ import msgspec
 import trio
 
 from ha import grpc, http
-from ha.etcd import REFUSED, SERVING
-from ha.etcd.api import Member
-from ha.etcd.data_directory import JOURNAL_DIRECTORY, migrate, read_defragmented
+from ha.etcd import REFUSED, REMOVED, SERVING
+from ha.etcd.backup import Backup
+from ha.etcd.bolt import DamagedDatabaseError
+from ha.etcd.cluster_api import ClusterApi, founders, member_id
+from ha.etcd.data_directory import JOURNAL_DIRECTORY, migrate, read_defragmented, read_restored
 from ha.etcd.gateway import Gateway, Timing
 from ha.etcd.machine import EtcdMachine
 from ha.etcd.quota import DEFAULT_QUOTA_BYTES, Space
 from ha.etcd.rpc import Rpc
 from ha.etcd.service import EtcdService, Reads
 from ha.etcd.watch import WatchHub
-from ha.etcd.wire import Encoder
-from ha.raft import ENGINES, MAX_COMMAND_BYTES, Engine, JournalCorruptError, Replica
-from ha.world import Address, Credentials, Host, url, with_tls
+from ha.raft import (
+    ENGINES,
+    MAX_COMMAND_BYTES,
+    Configuration,
+    Engine,
+    JoinError,
+    JournalCorruptError,
+    Origin,
+    RejoinError,
+    RemovedError,
+    Replica,
+    Server,
+    found_cluster,
+)
+from ha.world import Address, Credentials, Host, url
 
 _MESSAGE_BYTES = MAX_COMMAND_BYTES + (512 << 10)
 """Largest gRPC message, as in etcd. A slightly too large command gets the error of the log."""
 
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One member of a static cluster. Addresses are ``"ip:port"``. `members` and `client_urls` contain all members."""
+    """One member. Addresses are ``"ip:port"``. Once the disk knows the cluster, only its own addresses matter."""
 
     name: str
     members: dict[str, str]
@@ -69,48 +82,87 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
 
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-    """Run a member until cancelled. Raises OSError, `ha.raft.JournalCorruptError`, ValueError (invalid config)."""
+    """Run a member until it is cancelled or removed.
+
+    Raises OSError, ValueError (invalid config), DamagedDatabaseError, and JournalCorruptError or JoinError of
+    `ha.raft`.
+    """
     await migrate(host.disk)
+    unreported = [task_status]
+
+    def report_started() -> None:
+        if unreported:
+            unreported.pop().started()
+
+    try:
+        if (backup := read_restored(host.disk)) is not None:
+            await _found_from(host, config, backup)
+    except DamagedDatabaseError as error:
+        host.log(REFUSED, error=str(error))
+        raise
+    is_removed = False
+    while not is_removed:
+        try:
+            await _serve(host, config, report_started)
+        except* RejoinError:
+            host.log("the cluster has changed since it was founded: joining it")
+            config = msgspec.structs.replace(config, initial_cluster_state="existing")
+        except* RemovedError:
+            host.log(REMOVED)
+            is_removed = True
+
+
+async def _serve(host: Host, config: Config, report_started: Callable[[], None]) -> None:
     machine = EtcdMachine(Space(config.quota_bytes, read_defragmented(host.disk)))
     timing = Timing(
         election_s=config.election_s,
         progress_s=config.progress_s,
         request_timeout_s=config.request_timeout_s or 5 + 2 * config.election_s,
     )
-    replica = _engine(host, config, machine, timing)
-    service = EtcdService(
-        replica,
-        machine,
-        random=host.random,
-        election_s=timing.election_s,
-        lease_ttl_min_s=ceil(1.5 * timing.election_s),
-        request_timeout_s=timing.request_timeout_s,
-        reads=config.reads,
-        is_hardened=config.is_hardened,
-        member_id=member_id(url(config.members[config.name], config.tls), config.cluster_token),
-    )
-    gateway = _gateway(host, config, service, WatchHub(machine), timing)
+    given = _configuration(config)
+    replica = _engine(host, config, given, machine, timing)
     async with trio.open_nursery() as nursery:
         try:
             await nursery.start(replica.run)
-        except JournalCorruptError as error:
+        except (JournalCorruptError, JoinError) as error:
             host.log(REFUSED, error=str(error))
             raise
+        origin = replica.membership.origin if isinstance(replica, Replica) else Origin(config.name, given)
+        cluster = ClusterApi(
+            host, replica, origin, tls=config.tls, election_s=config.election_s, is_strict=config.strict_reconfig_check
+        )
+        service = EtcdService(
+            replica,
+            machine,
+            random=host.random,
+            election_s=timing.election_s,
+            lease_ttl_min_s=ceil(1.5 * timing.election_s),
+            request_timeout_s=timing.request_timeout_s,
+            reads=config.reads,
+            is_hardened=config.is_hardened,
+            member_id=cluster.encoder.member_id,
+        )
+        gateway, address = Gateway(host, service, WatchHub(machine), cluster, timing), config.client_urls[config.name]
         await nursery.start(service.run)
-        listener = await host.net.listen(Address.parse(config.client_urls[config.name]).port, tls=config.tls)
+        listener = await host.net.listen(Address.parse(address).port, tls=config.tls)
         rpc = grpc.server(Rpc(service, gateway).methods, message_bytes=_MESSAGE_BYTES, log=host.log)
         serve_http = partial(http.serve, http2=rpc, log=host.log, wall_clock=host.wall_clock)
         await nursery.start(serve_http, listener, gateway.handle)
-        host.log(SERVING, address=config.client_urls[config.name])
-        task_status.started()
+        host.log(SERVING, address=address)
+        report_started()
+        await cluster.publish(config.name, url(address, config.tls))
 
 
-def _engine(host: Host, config: Config, machine: EtcdMachine, timing: Timing) -> Engine:
+def _engine(host: Host, config: Config, given: Configuration, machine: EtcdMachine, timing: Timing) -> Engine:
     peers = {name: Address.parse(address) for name, address in config.members.items()}
-    if not config.is_hardened and ENGINES[config.engine] is not Replica:
-        raise ValueError(f"the engine {config.engine} cannot behave as etcd: use pysyncobj")
-    engine = ENGINES[config.engine] if config.is_hardened else partial(Replica, is_hardened=False)
-    return engine(
+    joins, forces = config.initial_cluster_state == "existing", config.force_new_cluster
+    if ENGINES[config.engine] is not Replica:
+        if not config.is_hardened:
+            raise ValueError(f"the engine {config.engine} cannot behave as etcd: use pysyncobj")
+        if joins or forces:
+            raise ValueError(f"the engine {config.engine} cannot change its members: use pysyncobj")
+    ours = partial(Replica, is_hardened=config.is_hardened, configuration=given, joins=joins, force_new_cluster=forces)
+    return (ours if ENGINES[config.engine] is Replica else ENGINES[config.engine])(
         host,
         name=config.name,
         peers=peers,
@@ -126,32 +178,25 @@ def _engine(host: Host, config: Config, machine: EtcdMachine, timing: Timing) ->
     )
 
 
-def _gateway(host: Host, config: Config, service: EtcdService, hub: WatchHub, timing: Timing) -> Gateway:
-    ids = {name: member_id(url(address, config.tls), config.cluster_token) for name, address in config.members.items()}
-    members = {
-        name: Member(ids[name], name, [url(address, config.tls)], [url(config.client_urls[name], config.tls)])
-        for name, address in sorted(config.members.items())
-    }
-    others = {
-        name: http.Client(with_tls(host.net, config.tls), Address.parse(address))
-        for name, address in config.client_urls.items()
-        if name != config.name
-    }
-    encoder = Encoder(cluster_id(ids.values()), ids[config.name])
-    return Gateway(host, service, hub, encoder, members, others, timing)
+def _configuration(config: Config) -> Configuration:
+    """Return the cluster that the arguments describe."""
+    urls = {name: url(address, config.tls) for name, address in config.members.items()}
+    return founders([_founder(config, name, member_id(one, config.cluster_token), one) for name, one in urls.items()])
 
 
-def member_id(peer_url: str, cluster_token: str) -> int:
-    """Return the 64-bit id of a member, computed as etcd does for a static initial cluster.
-
-    It depends only on the peer URL and the cluster token. So every member knows all ids, also after a restart.
-    """
-    return _first_8_bytes(f"{peer_url}{cluster_token}".encode())
+def _founder(config: Config, name: str, founder_id: int, peer_url: str) -> Server:
+    client_url = url(config.client_urls[name], config.tls) if name in config.client_urls else ""
+    return Server(name, peer_url.partition("://")[2], "voter", founder_id, peer_url, name, client_url)
 
 
-def cluster_id(member_ids: Iterable[int]) -> int:
-    return _first_8_bytes(b"".join(member.to_bytes(8, "big") for member in sorted(member_ids)))
-
-
-def _first_8_bytes(data: bytes) -> int:
-    return int.from_bytes(sha1(data, usedforsecurity=False).digest()[:8], "big")
+async def _found_from(host: Host, config: Config, backup: Backup) -> None:
+    """Write the first journal of the cluster that a restored database describes."""
+    if ENGINES[config.engine] is not Replica:
+        raise ValueError(f"the engine {config.engine} cannot start from a restored database: use pysyncobj")
+    servers = [_founder(config, member.name, member.id, member.peer_urls[0]) for member in backup.members]
+    own = next((one for one in servers if one.name == config.name or one.address == config.members[config.name]), None)
+    if own is None:
+        names = ", ".join(server.name for server in servers)
+        raise DamagedDatabaseError(f"the restored database lists {names}, but not {config.name}: see --initial-cluster")
+    await found_cluster(host, Origin(own.name, founders(servers)), backup.machine(), directory=JOURNAL_DIRECTORY)
+    host.log("founded a cluster from a restored database", revision=backup.revision)

@@ -3,7 +3,7 @@
 Requests for keys and watches go directly to the service. The others are rare, so they are translated to requests of the
 JSON gateway. It forwards requests for the remaining time of a lease to the leader.
 
-Not supported: changes of the membership and of the leader, which `ha.raft` does not offer; authentication.
+Not supported: authentication, and downgrades.
 """
 
 from __future__ import annotations
@@ -27,6 +27,10 @@ from ha.etcd.api import (
     LeaseKeepAliveRequest,
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
+    MemberAddRequest,
+    MemberRequest,
+    MemberUpdateRequest,
+    MoveLeaderRequest,
     OpResult,
     PutRequest,
     PutResult,
@@ -51,6 +55,7 @@ from ha.etcd.responses import (
     LeaseGrantResponse,
     LeasesResponse,
     LeaseTimeToLiveResponse,
+    MemberAddResponse,
     MembersResponse,
     PutResponse,
     RangeResponse,
@@ -77,6 +82,11 @@ _TRANSLATED: Mapping[str, _Translation] = {
     "Lease/LeaseTimeToLive": ("/v3/lease/timetolive", LeaseTimeToLiveRequest, LeaseTimeToLiveResponse),
     "Lease/LeaseLeases": ("/v3/lease/leases", EmptyRequest, LeasesResponse),
     "Cluster/MemberList": ("/v3/cluster/member/list", EmptyRequest, MembersResponse),
+    "Cluster/MemberAdd": ("/v3/cluster/member/add", MemberAddRequest, MemberAddResponse),
+    "Cluster/MemberRemove": ("/v3/cluster/member/remove", MemberRequest, MembersResponse),
+    "Cluster/MemberPromote": ("/v3/cluster/member/promote", MemberRequest, MembersResponse),
+    "Cluster/MemberUpdate": ("/v3/cluster/member/update", MemberUpdateRequest, MembersResponse),
+    "Maintenance/MoveLeader": ("/v3/maintenance/transfer-leadership", MoveLeaderRequest, HeaderResponse),
     "Maintenance/Status": ("/v3/maintenance/status", EmptyRequest, StatusResponse),
     "Maintenance/Alarm": ("/v3/maintenance/alarm", AlarmRequest, AlarmResponse),
     "Maintenance/Defragment": ("/v3/maintenance/defragment", EmptyRequest, HeaderResponse),
@@ -84,12 +94,6 @@ _TRANSLATED: Mapping[str, _Translation] = {
 }
 """Path, request and response of the JSON gateway."""
 _UNSUPPORTED = {
-    "Cluster/MemberAdd": "members cannot be added: the topology defines them",
-    "Cluster/MemberRemove": "members cannot be removed: the topology defines them",
-    "Cluster/MemberUpdate": "members cannot be updated: the topology defines them",
-    "Cluster/MemberPromote": "members cannot be promoted: a new member is promoted when it has caught up",
-    "Maintenance/MoveLeader": "the leader cannot be moved on request; "
-    "`ha chaos restart etcd-leader` causes an election",
     "Maintenance/Downgrade": "the version cannot be changed",
 }
 _AUTH = """AuthEnable AuthDisable Authenticate UserAdd UserGet UserDelete UserChangePassword UserGrantRole
@@ -135,7 +139,10 @@ class Rpc:
             raise grpc.StatusError(INTERNAL, "grpc: request without a message")
         if _requires_leader(call):
             self._service.require_leader()
-        return _decode(kind, message)
+        request = _decode(kind, message)
+        if kind is not EmptyRequest:  # the gateway decides on those
+            self._gateway.cluster.reject_on_learner(request)
+        return request
 
     def _requests(self, kind: type[_RequestT], calls: list[grpc.Call]) -> dict[grpc.Call, _RequestT]:
         """Decode the requests of a batch. End the calls whose requests are rejected."""
@@ -198,6 +205,7 @@ class Rpc:
         return decode_response(kind, response.body)
 
     async def _watch(self, call: grpc.Call) -> None:
+        self._gateway.cluster.reject_on_learner()
         stream = self._gateway.watch_stream([], more_requests=True, require_leader=_requires_leader(call))
 
         async def receive() -> None:

@@ -11,7 +11,9 @@ import trio
 from ha.mutants import Patch, mutant
 from ha.raft import records, snapshots
 from ha.raft.adapter import SyncObjAdapter
+from ha.raft.configuration import Origin
 from ha.raft.core import RaftCore
+from ha.raft.elections import Elections
 from ha.raft.journal import Journal
 from ha.raft.messages import Append, PreVote, PreVoteGranted, RequestVote, SnapshotChunk, Vote
 from ha.raft.records import encode_batch
@@ -32,10 +34,10 @@ def _vote_twice() -> Sequence[Patch]:
         self._SyncObj__votedForNodeId = self.journal.vote = None
         original(self, candidate, request)
 
-    def is_sticky(_self: RaftCore) -> bool:
+    def is_sticky(_self: Elections) -> bool:
         return False
 
-    return [(SyncObjAdapter, "grant_vote", grant_vote), (RaftCore, "_is_sticky", is_sticky)]
+    return [(SyncObjAdapter, "grant_vote", grant_vote), (Elections, "_is_sticky", is_sticky)]
 
 
 @mutant("forget-vote", "raft", "a restarted member has forgotten its term and vote, and votes again")
@@ -220,12 +222,12 @@ def _rot_accepted() -> Sequence[Patch]:
     return [(records, "_read_header", read_header)]
 
 
-@mutant("empty-disk-votes", "raft", "a member with an empty disk rejoins as a voter, not as a learner")
+@mutant("empty-disk-votes", "raft", "a member with an empty disk votes at once, before the log has admitted its disk")
 def _empty_disk_votes() -> Sequence[Patch]:
     original = Journal.open.__func__  # type: ignore[attr-defined]
 
-    async def open_(cls: type[Journal], disk: Disk, path: str, *, fresh_id: int | None = None) -> Journal:  # noqa: ARG001
-        journal: Journal = await original(cls, disk, path)
+    async def open_(cls: type[Journal], disk: Disk, path: str, *, origin: Origin | None = None, **_: int) -> Journal:
+        journal: Journal = await original(cls, disk, path, origin=origin)
         return journal
 
     return [(Journal, "open", classmethod(open_))]
@@ -248,10 +250,10 @@ def _unsynced_entries_counted() -> Sequence[Patch]:
     return [(RaftCore, "tick", tick), (Journal, "sync", sync)]
 
 
-@mutant("learner-votes", "raft", "a learner, which has lost its disk, grants votes")
+@mutant("learner-votes", "raft", "a member that has lost its disk grants votes before its admission")
 def _learner_votes() -> Sequence[Patch]:
     def on_request(self: RaftCore, peer: str, request: PreVote | RequestVote) -> None:
-        if self.is_learner and not self._is_sticky() and request.term > self.term:
+        if self.is_newcomer and not self._is_sticky() and request.term > self.term:
             vote = PreVoteGranted(request.term, request.round) if isinstance(request, PreVote) else Vote(request.term)
             self._respond(peer, vote)
         else:

@@ -23,7 +23,7 @@ from __future__ import annotations
 
 import math
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, Self
 
@@ -79,6 +79,14 @@ class Peer(Node):  # type: ignore[misc]  # PySyncObj is untyped
         return self._hash
 
 
+class _Nodes(dict[str, Peer]):
+    """One object per name. A leader or a candidate may be missing from this member's configuration."""
+
+    def __missing__(self, name: str) -> Peer:
+        node = self[name] = Peer(name)
+        return node
+
+
 class _SortedPeers(frozenset[Peer]):
     """A set with a fixed order. PySyncObj iterates over its peers once for each entry that it commits."""
 
@@ -102,11 +110,13 @@ class _SortedPeers(frozenset[Peer]):
 class _VoteTransport(Transport):  # type: ignore[misc]  # PySyncObj is untyped
     """Translates what PySyncObj still sends itself: votes and requests for votes."""
 
-    def __init__(self, messages: list[tuple[str, Message]]) -> None:
+    def __init__(self, messages: list[tuple[str, Message]], name: str) -> None:
         super().__init__(None, None, None)
-        self._messages = messages
+        self._messages, self._name = messages, name
 
     def send(self, node: Node, message: dict[str, Any]) -> bool:
+        if node.id == self._name:  # see `SyncObjAdapter.set_servers`
+            return True
         if message["type"] == "request_vote":
             request = RequestVote(message["term"], message["last_log_index"], message["last_log_term"])
             self._messages.append((node.id, request))
@@ -173,11 +183,14 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
         self._clock = clock
         self.now = clock()
         """The time of the current or last entry."""
-        self._peers = {peer: Peer(peer) for peer in sorted(peers)}
+        self._nodes = _Nodes()
+        self._peers = sorted(peers)
+        """The other voters."""
+        self.is_voter = True
         self._entry_time = partial(getattr, self, "now")
         self.enter()
-        others = list(self._peers.values())
-        transport = _VoteTransport(self.messages_after_sync)
+        others = [self._nodes[peer] for peer in self._peers]
+        transport = _VoteTransport(self.messages_after_sync, name)
         conf = self._configure(heartbeat_s, election_s)
         super().__init__(Peer(name), others, conf=conf, transport=transport, nodeClass=Peer)
         self._poller = _NoPoller()
@@ -242,7 +255,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
 
     def match_index(self, peer: str) -> int:
         """The highest index up to which a follower's log is known to match (paper, figure 2)."""
-        return int(self._SyncObj__raftMatchIndex[self._peers[peer]])
+        return int(self._SyncObj__raftMatchIndex[self._nodes[peer]])
 
     def next_timeout(self) -> float:
         """When the next heartbeat or election is due: just after the deadline, which PySyncObj compares strictly."""
@@ -270,11 +283,25 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
             self._SyncObj__setState(_State.FOLLOWER)
             self._SyncObj__raftLeader = None
             return
-        peer = self._peers[leader]
+        peer = self._nodes[leader]
         if peer is self._SyncObj__raftLeader and term == self._SyncObj__raftCurrentTerm and self.role == "follower":
             self.set_election_deadline(self.now + self.draw_election_timeout())  # nothing else changes
             return
         self._SyncObj__onMessageReceived(peer, {"type": "append_entries", "term": term, "commit_index": 0})
+
+    def set_servers(self, voters: Collection[str], followers: Collection[str]) -> None:
+        """Count these voters from now on, and track the logs of these other servers.
+
+        PySyncObj always counts this member. If it is no voter, it is therefore also listed as a peer that never
+        responds. One vote more of two voters more is the same majority.
+        """
+        self._peers, self.is_voter = sorted(set(voters) - {self.name}), self.name in voters
+        counted = self._peers if self.is_voter else [*self._peers, self.name]
+        self._SyncObj__otherNodes = _SortedPeers(self._nodes[name] for name in counted)
+        self._SyncObj__readonlyNodes = _SortedPeers(self._nodes[name] for name in followers if name not in counted)
+        for name in (*counted, *followers):
+            self._SyncObj__raftMatchIndex.setdefault(self._nodes[name], 0)
+            self._SyncObj__lastResponseTime.setdefault(self._nodes[name], self.now)
 
     def step_down(self) -> None:
         """Stop leading, and stay in this term."""
@@ -284,7 +311,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
     def grant_vote(self, candidate: str, request: RequestVote) -> None:
         """Vote for a candidate if the rules of the paper allow it (5.2, 5.4.1)."""
         self._SyncObj__onMessageReceived(
-            self._peers[candidate],
+            self._nodes[candidate],
             {
                 "type": "request_vote",
                 "term": request.term,
@@ -295,7 +322,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
 
     def count_vote(self, voter: str, vote: Vote) -> None:
         """Count a vote; with a majority, become the leader."""
-        self._SyncObj__onMessageReceived(self._peers[voter], {"type": "response_vote", "term": vote.term})
+        self._SyncObj__onMessageReceived(self._nodes[voter], {"type": "response_vote", "term": vote.term})
 
     def vote_for_self(self) -> None:
         """Use up this term's vote, so that no candidate gets it."""
@@ -316,13 +343,13 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
 
     def record_match(self, peer: str, match_index: int) -> None:
         """Record that a follower responded, and how far its log matches."""
-        node = self._peers[peer]
+        node = self._nodes[peer]
         self._SyncObj__lastResponseTime[node] = self.now
         self._SyncObj__raftMatchIndex[node] = max(self._SyncObj__raftMatchIndex[node], match_index)
 
     def reset_match(self, peer: str) -> None:
         """Forget how far a follower's log matches."""
-        self._SyncObj__raftMatchIndex[self._peers[peer]] = 0
+        self._SyncObj__raftMatchIndex[self._nodes[peer]] = 0
 
     def set_election_deadline(self, at: float) -> None:
         self._SyncObj__raftElectionDeadline = at

@@ -7,27 +7,13 @@ log at the *end* of a tick, after the commit rule, so this member counts an entr
 
 **Where each rule is.** PySyncObj implements some of them, behind `ha.raft.adapter`.
 
-* *Election timeout*: a follower that hears no leader becomes a candidate if `on_election_timeout` allows it.
-* *Votes*: PySyncObj grants one vote per term, to a log that is up to date (paper 5.4.1). `_on_request_vote` and
-  `_on_vote` guard it.
+* *Elections* and *leadership transfer*: `ha.raft.elections`.
+* *Membership changes*: `ha.raft.configuration`, and `_reconfigure`.
 * *Commit*: in each tick, PySyncObj commits the highest index that a majority holds and whose entry is of the leader's
   own term (paper 5.4.2). `ha.raft.replication` records how far each log matches.
 * *Check quorum*: in each tick, a leader steps down if no majority responded within one election timeout (PySyncObj).
 * *Log matching* (paper 5.3): `_find_conflict` and `_append_entries`.
 * *ReadIndex* (thesis 6.4): `read_index` and `take_reads`.
-
-**Elections** have guards that PySyncObj lacks:
-
-* *Pre-vote* (thesis 9.6). When its timer expires, a member first asks the others for a promise to vote, which changes
-  no term. So a member that was cut off or paused does not depose a healthy leader when it returns.
-* *Stickiness* (thesis 4.2.3). A member that heard from its leader within the shortest election timeout ignores
-  candidates.
-* *Votes count once*, only in their own term, and only from members, not from learners (`ha.raft.membership`).
-* *`HigherTerm`* informs a sender that is behind. PySyncObj does not respond to it.
-
-There is also a shortcut. When the leader's process closes its connections, its followers campaign at once instead of
-waiting for the election timeout (`peer_died`). Pre-vote makes a false alarm harmless: a living leader and the followers
-that hear it refuse. etcd has no such shortcut: `ha.raft.ticking` replaces it, and the timers, by etcd's.
 
 **What stock PySyncObj gets wrong**, and the fix. Each number names the tests in
 ``tests/unit/raft/test_safety_fixes.py`` that reproduce the bug on the stock class:
@@ -45,7 +31,7 @@ that hear it refuse. etcd has no such shortcut: `ha.raft.ticking` replaces it, a
 11. Proposals are executed twice, or their callers get no result. → `ha.raft.sessions`.
 12. An exception in a callback applies a command twice. → There are no callbacks. An exception of the state machine
     leaves `tick` and stops the member.
-13. Membership changes overlap. → Membership is static. Only the disk of a member can change (`ha.raft.membership`).
+13. Membership changes overlap. → One at a time, after an entry of the leader's term (`ha.raft.configuration`).
 14. Log repair advances one index per heartbeat. → A rejection names the first index of the conflicting term (paper
     5.3), and the leader repairs at once.
 15. A deposed leader is not informed, and a member that was cut off disrupts the others. → `HigherTerm`, stickiness,
@@ -55,6 +41,7 @@ that hear it refuse. etcd has no such shortcut: `ha.raft.ticking` replaces it, a
 18. A full disk kills the process with SIGBUS. → No memory maps; OSError.
 19. Callbacks of a deposed leader never fire. → There are none.
 """
+# ruff: noqa: SLF001  (the table of handlers names those of the base class)
 
 from __future__ import annotations
 
@@ -63,14 +50,18 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, ClassVar, NamedTuple
 
-from ha.raft.adapter import REGULAR, SyncObjAdapter
+from ha.raft.adapter import REGULAR
+from ha.raft.admission import Founding
+from ha.raft.configuration import CONFIGURATION, Configuration, Origin, encode_configuration
+from ha.raft.elections import FAST_ELECTION_S, Elections, Timing
 from ha.raft.interface import Role
 from ha.raft.journal import Journal, Snapshot
-from ha.raft.membership import Founding
 from ha.raft.messages import (
     NO_RESPONSE,
     Append,
     Appended,
+    ChangeRequest,
+    FirstDisk,
     Heartbeat,
     HigherTerm,
     MembershipInfo,
@@ -82,34 +73,14 @@ from ha.raft.messages import (
     RequestVote,
     SnapshotChunk,
     SnapshotReceived,
+    TimeoutNow,
     Vote,
 )
+from ha.raft.reconfiguration import ChangeQueue, Configurations
 from ha.raft.replication import Replicator, Response
 from ha.raft.snapshots import COMPACT_BYTES, Incoming, is_snapshot_due, pack, unpack
 from ha.raft.state import Machine, ReplicatedState
 from ha.world import Random
-
-FAST_ELECTION_S = 1.0
-"""How long election timeouts stay short after the leader's process died."""
-FIRST_FAST_TIMEOUT_S = (0.005, 0.05)
-FAST_TIMEOUT_S = (0.02, 0.12)
-"""Doubles with each attempt, because responses are slower than this on a busy machine."""
-
-
-class Timing(NamedTuple):
-    """`snapshot_every` is a number of entries."""
-
-    heartbeat_s: float
-    election_s: float
-    snapshot_every: int
-
-    @property
-    def shortest_election_s(self) -> float:
-        """The shortest election timeout; the longest is `election_s` more.
-
-        etcd waits equally long: it counts whole heartbeat periods, and the first one may end at any time.
-        """
-        return self.election_s - self.heartbeat_s
 
 
 class _Read(NamedTuple):
@@ -120,8 +91,8 @@ class _Read(NamedTuple):
     token: object
 
 
-class RaftCore(SyncObjAdapter):
-    """One member. The module's docstring defines the order of calls."""
+class RaftCore(Elections):
+    """One member. The module's docstring defines the order of calls. `peers` count only if there is no `origin`."""
 
     def __init__(
         self,
@@ -133,28 +104,25 @@ class RaftCore(SyncObjAdapter):
         clock: Callable[[], float],
         random: Random,
         timing: Timing,
+        origin: Origin | None = None,
     ) -> None:
-        self._timing, self._random = timing, random
-        self._heard_leader_at = self._fast_until = -math.inf
-        self._fast_attempts = 0
-        self._pre_vote_round = 0
-        self._pre_voters: set[str] | None = None
-        """None: no pre-vote is under way."""
-        self._voters: tuple[int, set[str]] = (0, set())
-        """A term, and the members that voted for this one in it."""
         self._proposals: list[bytes] = []
         self._reads: deque[_Read] = deque()
         self._failed_reads: list[tuple[object, int | None]] = []
         self._incoming: Incoming | None = None
-        super().__init__(name, peers, journal, clock, heartbeat_s=timing.heartbeat_s, election_s=timing.election_s)
+        self.on_configuration_applied: Callable[[Configuration], None] = lambda _configuration: None
+        origin = origin or journal.origin or Origin(name, Configuration.of(dict.fromkeys([name, *peers], "")))
+        super().__init__(name, Configurations(journal, origin.configuration), journal, clock, random, timing)
         self.state = ReplicatedState(machine)
-        self._replicator = Replicator(self, self.state, peers, timing.heartbeat_s)
-        self._founding = Founding(name, peers, journal, self.messages_after_sync, self._become_member)
+        self.changes = ChangeQueue(self, self.configurations)
+        self._replicator = Replicator(self, self.state, timing.heartbeat_s)
+        self._founding = Founding(origin, journal, self.messages_after_sync, self._become_member)
         if journal.snapshot is not None:
             self._restore(journal.snapshot)
-        if not peers:
+        self._reconfigure()
+        if not self._peers:
             self.set_election_deadline(clock())
-            if self.is_learner:
+            if self.is_newcomer:
                 self._founding.query_peers()
 
     # -- API for the driver --------------------------------------------------------------------------------
@@ -193,65 +161,50 @@ class RaftCore(SyncObjAdapter):
 
     def peer_connected(self, peer: str) -> None:
         """Messages reach this peer from now on. What was in flight before is lost."""
-        if self.is_learner:
+        if self.is_newcomer:
             self._founding.query_peers()
         self._replicator.peer_connected(peer)
 
     def peer_disconnected(self, peer: str) -> None:
         """Messages do not reach this peer from now on."""
         self._replicator.peer_disconnected(peer)
-
-    def peer_died(self, peer: str) -> None:
-        """The peer's process or kernel closed a connection. If it was the leader, campaign soon."""
-        self.enter()
-        if self.leader == peer:
-            self.forget_leader()
-            self._heard_leader_at, self._fast_until = -math.inf, self.now + FAST_ELECTION_S
-            self._fast_attempts = 0
-            self.set_election_deadline(self.now + self._random.uniform(*FIRST_FAST_TIMEOUT_S))
+        if peer == self._successor:
+            self._successor = None
 
     def tick(self) -> None:
         """Do all work that is due: campaign, commit, check the quorum, apply, send, append proposals, compact."""
         self.enter()
+        if self._takes_over_in is not None:
+            self._take_over()
+        was_leader = self.is_leader
         self.run_tick()
+        if not was_leader and self.is_leader:  # the only voter has elected itself, and its term is not durable yet
+            self._send_after_sync()
+        if self._successor is not None:
+            self._tell_successor(self._successor)
+
+    def _send_after_sync(self) -> None:
+        self.messages_after_sync += self.messages
+        self.messages.clear()
 
     def next_deadline(self) -> float:
         """Return when `tick` is due at the latest, by the injected clock."""
         if self.is_leader and not self._peers:
-            return -math.inf if self.commit_index < self.journal.last_index else math.inf
+            if self.commit_index < self.journal.last_index:
+                return -math.inf
+            if not self._replicator.has_followers:
+                return math.inf
         return self.next_timeout()
 
-    # -- elections -----------------------------------------------------------------------------------------
-
-    def draw_election_timeout(self) -> float:
-        """Return a random time to wait for a leader (paper 5.2). It is short after the leader's process died."""
-        if self.now < self._fast_until:
-            self._fast_attempts += 1
-            return math.ldexp(self._random.uniform(*FAST_TIMEOUT_S), self._fast_attempts - 1)
-        shortest_s = self._timing.shortest_election_s
-        return self._random.uniform(shortest_s, shortest_s + self._timing.election_s)
+    # -- roles and configurations --------------------------------------------------------------------------
 
     def on_election_timeout(self) -> bool:
-        """Return True to campaign, if a majority has granted a pre-vote. Otherwise ask for one."""
-        if self.is_learner:
-            self.forget_leader()
-            self.set_election_deadline(self.now + self.draw_election_timeout())
+        if self.is_newcomer:
             self._founding.query_peers()
-            return False
-        if self._is_majority(self._pre_voters or set()):
-            self._pre_voters = None
-            return True
-        self.forget_leader()
-        self._pre_voters = set()
-        self._pre_vote_round += 1
-        self.set_election_deadline(self.now + self.draw_election_timeout())
-        last = self.journal.last_index
-        request = PreVote(self.term + 1, last, self.journal.term_at(last), self._pre_vote_round)
-        self.messages_after_sync += [(peer, request) for peer in self._peers]
-        return False
+        return super().on_election_timeout()
 
     def on_elected(self) -> None:
-        self._fast_until = -math.inf
+        super().on_elected()
         self._replicator.start_term()
 
     def on_role_changed(self, before: Role) -> None:
@@ -259,68 +212,39 @@ class RaftCore(SyncObjAdapter):
         if before == "leader":
             self._failed_reads += [(read.token, None) for read in self._reads]
             self._reads.clear()
+            self.changes.requests.clear()
             self.set_election_deadline(self.now + self.draw_election_timeout())
 
-    def _is_majority(self, others: set[str]) -> bool:
-        """Whether this member and these others are a majority."""
-        return len(others) + 1 > (len(self._peers) + 1) / 2
+    def _reconfigure(self) -> None:
+        """Use the latest configuration in the log, committed or not (thesis 4.1)."""
+        configurations, before = self.configurations, self.configurations.applied
+        configurations.reload(self.state.configuration, self.applied_index)
+        voters, followers = configurations.latest.voters, sorted(configurations.addresses.keys() - {self.name})
+        self.set_servers(voters, followers)
+        self._replicator.set_followers(followers, voters)
+        self._founding.configuration = configurations.latest
+        if configurations.applied is not before:
+            self.on_configuration_applied(configurations.applied)
+            if not self.is_leader and self.leader in configurations.applied.removed:
+                self._on_leader_gone()
 
-    def _is_sticky(self) -> bool:
-        """Whether this member ignores candidates, because it knows a healthy leader (thesis 4.2.3)."""
-        return self.is_leader or self.now < self._heard_leader_at + self._timing.shortest_election_s
+    def _on_change_request(self, peer: str, request: ChangeRequest) -> None:
+        if self.is_leader:
+            self.changes.requests.append((peer, request))
 
-    def _on_pre_vote(self, peer: str, request: PreVote) -> None:
-        if self.is_learner or self._is_sticky():
-            return
-        if request.term <= self.term:
-            self._respond(peer, HigherTerm(self.term))
-        elif (request.last_term, request.last_index) >= (self.journal.entries[-1][2], self.journal.last_index):
-            self._respond(peer, PreVoteGranted(request.term, request.round))
+    def _append_configuration(self) -> bool:
+        """Append the next change, if the rules allow one now. Return whether they did."""
+        configuration = self.changes.take_next()
+        if configuration is not None:
+            self.journal.append(encode_configuration(configuration), configuration.index, self.term)
+            self._reconfigure()
+        return configuration is not None
 
-    def _on_pre_vote_granted(self, peer: str, vote: PreVoteGranted) -> None:
-        if self._pre_voters is None or vote.round != self._pre_vote_round or vote.term != self.term + 1:
-            return
-        self._pre_voters.add(peer)
-        if self._is_majority(self._pre_voters):
-            self.set_election_deadline(-math.inf)
-
-    def _on_request_vote(self, peer: str, request: RequestVote) -> None:
-        if self.is_learner:
-            return
-        if request.term < self.term:
-            self._respond(peer, HigherTerm(self.term))
-        elif not self._is_sticky():
-            if request.term > self.term:
-                self._pre_voters = None
-            self.grant_vote(peer, request)
-
-    def _on_vote(self, peer: str, vote: Vote) -> None:
-        if vote.term != self.term or self.role != "candidate":
-            return
-        if self._voters[0] != self.term:
-            self._voters = (self.term, set())
-        if peer not in self._voters[1]:
-            self._voters[1].add(peer)
-            self.count_vote(peer, vote)
-
-    def _on_higher_term(self, _peer: str, message: HigherTerm) -> None:
-        if message.term > self.term:
-            self._pre_voters = None
-            self.become_follower(message.term, leader=None)
-
-    def _respond(self, peer: str, message: RaftMessage) -> None:
-        self.messages_after_sync.append((peer, message))
-
-    # -- learners ------------------------------------------------------------------------------------------
+    # -- newcomers ------------------------------------------------------------------------------------------
 
     @property
-    def is_learner(self) -> bool:
-        """Whether this member's disk was empty and has not been admitted yet (`ha.raft.membership`)."""
-        return self.journal.is_learner
-
-    @property
-    def _learner_disk(self) -> int:
-        return self.journal.disk_id if self.journal.is_learner else 0
+    def _newcomer_disk(self) -> int:
+        return self.journal.disk_id if self.journal.is_newcomer else 0
 
     def _become_member(self, founders: dict[str, int]) -> None:
         """Count as a member from now on, but do not vote in this term: the lost disk may have voted in it."""
@@ -331,7 +255,7 @@ class RaftCore(SyncObjAdapter):
             self.set_election_deadline(self.now + self._timing.heartbeat_s)  # a new cluster has no leader to wait for
 
     def _check_admission(self) -> None:
-        if self.is_learner and self.state.disks.get(self.name) == self.journal.disk_id:
+        if self.is_newcomer and self.state.disks.get(self.name) == self.journal.disk_id:
             self._become_member({})
 
     # -- the leader ----------------------------------------------------------------------------------------
@@ -342,13 +266,20 @@ class RaftCore(SyncObjAdapter):
 
     def append_proposals(self) -> None:
         """Append all proposals to the log, and send them at once in one message (group commit)."""
+        if not self.is_voter and self.is_leader and not self.configurations.unapplied:
+            self._replicator.broadcast()
+            self.step_down()  # its removal is committed (thesis 4.2.2)
+        if self._successor is not None and self.is_leader:
+            self._replicator.send_urgent()  # the log waits, so that the successor can catch up (thesis 3.10)
+            return
         proposals, self._proposals = self._proposals, []
         admissions = self._replicator.take_admissions()
         if not self.is_leader:
             return
         for command in (*admissions, *map(REGULAR.__add__, proposals)):
             self.journal.append(command, self.journal.last_index + 1, self.term)
-        if admissions or proposals or (self._reads and self._reads[-1].sequence > self._replicator.sequence):
+        has_reads = self._reads and self._reads[-1].sequence > self._replicator.sequence
+        if self._append_configuration() or admissions or proposals or has_reads:
             self._replicator.broadcast()
         else:
             self._replicator.send_urgent()
@@ -374,7 +305,7 @@ class RaftCore(SyncObjAdapter):
 
     def _on_heartbeat(self, peer: str, message: Heartbeat) -> None:
         if self._follow_sender(peer, message.term):
-            self._respond(peer, Appended(self.term, message.sequence, 0, self._learner_disk))
+            self._respond(peer, Appended(self.term, message.sequence, 0, self._newcomer_disk))
 
     def _on_append(self, peer: str, append: Append) -> None:
         if not self._follow_sender(peer, append.term):
@@ -382,13 +313,13 @@ class RaftCore(SyncObjAdapter):
         next_index = self._find_conflict(append)
         if next_index is not None:
             if append.sequence != NO_RESPONSE:
-                self._respond(peer, Rejected(self.term, append.sequence, next_index, self._learner_disk))
+                self._respond(peer, Rejected(self.term, append.sequence, next_index, self._newcomer_disk))
             return
         self._append_entries(append)
         match_index = max(append.previous_index + len(append.entries), self.journal.first_index)
         self.commit_to(min(append.commit_index, match_index))
         if append.sequence != NO_RESPONSE:
-            self._respond(peer, Appended(self.term, append.sequence, match_index, self._learner_disk))
+            self._respond(peer, Appended(self.term, append.sequence, match_index, self._newcomer_disk))
 
     def _find_conflict(self, append: Append) -> int | None:
         """Return None if the log has the entry before the new ones, else the index from which the leader must send."""
@@ -414,14 +345,18 @@ class RaftCore(SyncObjAdapter):
                     continue
                 assert index > self.commit_index, f"committed entry {index} conflicts with the leader of {append.term}"
                 journal.truncate(index)
+            may_differ = bool(self.configurations.unapplied)
             for entry in append.entries[position:]:
                 journal.append(*entry)
+                may_differ = may_differ or entry[0][:1] == CONFIGURATION
+            if may_differ:
+                self._reconfigure()
             return
 
     def _on_snapshot_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
         if self._follow_sender(peer, chunk.term):
             offset = chunk.total_bytes if chunk.index <= self.commit_index else self._receive_chunk(peer, chunk)
-            response = SnapshotReceived(self.term, chunk.sequence, chunk.index, offset, self._learner_disk)
+            response = SnapshotReceived(self.term, chunk.sequence, chunk.index, offset, self._newcomer_disk)
             self._respond(peer, response)
 
     def _receive_chunk(self, peer: str, chunk: SnapshotChunk) -> int:
@@ -441,7 +376,9 @@ class RaftCore(SyncObjAdapter):
         """Apply the entry after `applied_index`."""
         index = self.applied_index + 1
         self.state.apply(index, self.journal.term_at(index), command)
-        if self.is_learner:
+        if command[:1] == CONFIGURATION:
+            self._reconfigure()
+        if self.is_newcomer:
             self._check_admission()
 
     def _install(self, snapshot: Snapshot) -> None:
@@ -454,6 +391,7 @@ class RaftCore(SyncObjAdapter):
             journal.install(snapshot)
         self._restore(snapshot)
         self.set_applied(snapshot.index)
+        self._reconfigure()
         self._check_admission()
 
     def _restore(self, snapshot: Snapshot) -> None:
@@ -475,11 +413,14 @@ class RaftCore(SyncObjAdapter):
         journal.compact(applied, state, max(journal.first_index, applied - keep))
 
     _HANDLERS: ClassVar[dict[type[RaftMessage], Callable[[RaftCore, str, Any], None]]] = {
-        PreVote: _on_pre_vote,
-        PreVoteGranted: _on_pre_vote_granted,
-        RequestVote: _on_request_vote,
-        Vote: _on_vote,
-        HigherTerm: _on_higher_term,
+        PreVote: Elections._on_pre_vote,
+        PreVoteGranted: Elections._on_pre_vote_granted,
+        RequestVote: Elections._on_request_vote,
+        Vote: Elections._on_vote,
+        HigherTerm: Elections._on_higher_term,
+        TimeoutNow: Elections._on_timeout_now,
+        ChangeRequest: _on_change_request,
+        FirstDisk: lambda self, peer, confirmation: self._founding.on_first_disk(peer, confirmation),
         Append: _on_append,
         Heartbeat: _on_heartbeat,
         SnapshotChunk: _on_snapshot_chunk,

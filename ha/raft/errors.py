@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from ha.raft.configuration import Objection
+
 
 class RaftError(Exception):
     """A request to the replicated log failed."""
@@ -35,9 +37,31 @@ class OutcomeUnknownError(RaftError):
     """The command was proposed but its result is lost: it may have been applied, or be applied later."""
 
 
+class ChangeRefusedError(RaftError):
+    """The leader refused a change of the membership."""
+
+    definite = True
+
+    def __init__(self, objection: Objection) -> None:
+        super().__init__(objection)
+        self.objection = objection
+
+
+class RemovedError(Exception):
+    """The member was removed from the cluster. Its disk can never take part again."""
+
+
+class JoinError(Exception):
+    """A member with an empty disk found no cluster that expects it."""
+
+
+class RejoinError(Exception):
+    """The disk was empty, and the cluster has changed since it was founded. Start again, to join an existing one."""
+
+
 class JournalCorruptError(Exception):
     """The journal is damaged where it was durable, so a start could lose acknowledged data.
 
-    A restart does not help: the member needs an empty disk, which its peers fill again (`ha.raft.membership`). The
+    A restart does not help: the member needs an empty disk, which its peers fill again (`ha.raft.admission`). The
     message names the file and the byte.
     """

@@ -8,7 +8,7 @@ accepts a message:
     dialler  → Hello(dialler, acceptor, nonce)
     acceptor → Challenge(nonce, HMAC(token, "acceptor" · both names · both nonces))
     dialler  → Proof(HMAC(token, "dialler" · both names · both nonces))
-    acceptor → Welcome
+    acceptor → Welcome, or Refusal (`ha.raft.handshake`)
 
 The nonces make a recorded handshake useless. The roles and names in the proofs prevent reflection. The token itself is
 never sent. Messages after the handshake are neither encrypted nor authenticated one by one.
@@ -22,6 +22,7 @@ from typing import TypeAlias
 
 import msgspec
 
+from ha.raft.configuration import Origin
 from ha.raft.messages import Message
 
 MAX_FRAME_BYTES = 8 << 20
@@ -69,10 +70,15 @@ class _Handshake(msgspec.Struct, frozen=True, array_like=True, tag_field="type")
     pass
 
 
-class Hello(_Handshake, frozen=True, tag="hello"):
+class Hello(_Handshake, frozen=True, tag="hello", omit_defaults=True):
+    """The dialler sends the last three fields only if its cluster has changed since it was founded."""
+
     dialler: str
     acceptor: str
     nonce: bytes
+    history: int = 0
+    cluster_id: int = 0
+    address: str = ""
 
 
 class Challenge(_Handshake, frozen=True, tag="challenge"):
@@ -84,8 +90,15 @@ class Proof(_Handshake, frozen=True, tag="proof"):
     proof: bytes
 
 
-class Welcome(_Handshake, frozen=True, tag="welcome"):
+class Welcome(_Handshake, frozen=True, tag="welcome", omit_defaults=True):
     """The dialler may send messages from now on."""
+
+    origin: Origin | None = None
+
+
+class Refusal(_Handshake, frozen=True, tag="refusal"):
+    reason: str
+    origin: Origin
 
 
 class Ping(_Handshake, frozen=True, tag="ping"):
@@ -96,7 +109,7 @@ class Pong(_Handshake, frozen=True, tag="pong"):
     pass
 
 
-Frame: TypeAlias = Message | Hello | Challenge | Proof | Welcome | Ping | Pong
+Frame: TypeAlias = Message | Hello | Challenge | Proof | Welcome | Refusal | Ping | Pong
 
 
 _encoder = msgspec.msgpack.Encoder()

@@ -63,7 +63,7 @@ class Status(msgspec.Struct, frozen=True):
     last_log_index: int
     peers_connected: int
     is_learner: bool = False
-    """Its disk was empty and has not been admitted yet (`ha.raft.membership`)."""
+    """It does not vote: it is a learner (`ha.raft.configuration`), or a newcomer (`ha.raft.admission`)."""
 
 
 class PeerStatistics:

@@ -1,4 +1,4 @@
-"""The durable state of a member: term and vote, log, snapshot, the identity of its disk, and its start counter.
+"""The durable state of a member: term and vote, log, snapshot, origin, the identity of its disk, its start counter.
 
 The journal is the log that the core reads and writes in memory, and also the queue of records that are not durable
 yet. The core never touches the disk. The driver calls `sync` before it sends any message that promises something.
@@ -30,6 +30,7 @@ from dataclasses import dataclass, field
 import msgspec
 import trio
 
+from ha.raft.configuration import Origin
 from ha.raft.errors import JournalCorruptError
 from ha.raft.messages import Entry
 from ha.raft.records import (
@@ -116,10 +117,13 @@ class Journal:
         """How often the member was started."""
         self.disk_id = 0
         """The identity of the disk. A disk that was emptied or replaced gets a new one."""
-        self.is_learner = False
-        """Whether the disk was found empty and has not been admitted yet (`ha.raft.membership`)."""
+        self.is_newcomer = False
+        """Whether the disk was found empty and has not been admitted yet (`ha.raft.admission`)."""
         self.founders: dict[str, int] = {}
         """The disks of all members, if this disk is one of those that founded the cluster."""
+        self.origin: Origin | None = None
+        self.first_disks: dict[str, int] = {}
+        """The disk with which this member first saw each server that was added."""
         self.bytes_since_rewrite = 0
         self._unsynced: list[bytes] = []
         self._must_replace = True
@@ -133,11 +137,11 @@ class Journal:
     # -- open ----------------------------------------------------------------------------------------------
 
     @classmethod
-    async def open(cls, disk: Disk, path: str, *, fresh_id: int | None = None) -> Journal:
+    async def open(cls, disk: Disk, path: str, *, fresh_id: int | None = None, origin: Origin | None = None) -> Journal:
         """Recover from disk or begin a new journal, and count the start. Durable when this returns.
 
-        An empty disk gets the identity `fresh_id` and belongs to a learner; with None, to a member. Raises
-        JournalCorruptError if durable data is damaged, and OSError if the disk fails.
+        An empty disk gets the identity `fresh_id` and belongs to a newcomer; with None, to a member. A disk
+        without an origin gets `origin`. Raises JournalCorruptError if durable data is damaged, and OSError.
         """
         journal = cls()
         journal._disk, journal._path = disk, path
@@ -145,7 +149,7 @@ class Journal:
             data = disk.read(path)
         except FileNotFoundError:
             journal.incarnation = 1
-            journal.disk_id, journal.is_learner = fresh_id or 0, fresh_id is not None
+            journal.disk_id, journal.is_newcomer = fresh_id or 0, fresh_id is not None
         else:
             try:
                 journal._recover(data)
@@ -153,8 +157,22 @@ class Journal:
                 remedy = "restart this member with an empty disk, and its peers will restore it"
                 raise JournalCorruptError(f"{path}: {error}; {remedy}") from error
             journal.set_incarnation(journal.incarnation + 1)
+        if journal.origin is None and origin is not None:
+            journal.set_origin(origin)
         await journal.sync()
         return journal
+
+    @classmethod
+    async def create(cls, disk: Disk, path: str, origin: Origin, snapshot: Snapshot, disk_id: int) -> None:
+        """Replace the file, atomically, by that of a member that has never run and starts from a snapshot."""
+        journal = cls()
+        journal._disk, journal._path = disk, path
+        journal.origin, journal.disk_id, journal.term = origin, disk_id, snapshot.term
+        journal.install(snapshot)
+        try:
+            await journal.sync()
+        finally:
+            journal.close()
 
     def _recover(self, data: bytes) -> None:
         assert self._disk is not None
@@ -184,8 +202,12 @@ class Journal:
         elif record.kind is Kind.SNAPSHOT:
             self.snapshot = Snapshot(record.a, record.b, [record.payload])
         elif record.kind is Kind.DISK:
-            self.disk_id, self.is_learner = record.a, not record.b
+            self.disk_id, self.is_newcomer = record.a, not record.b
             self.founders = msgspec.msgpack.decode(record.payload, type=dict[str, int])
+        elif record.kind is Kind.ORIGIN:
+            self.origin = msgspec.msgpack.decode(record.payload, type=Origin)
+        elif record.kind is Kind.FIRST_DISK:
+            self.first_disks[record.payload.decode()] = record.a
         else:
             self.incarnation = record.a
 
@@ -255,9 +277,17 @@ class Journal:
         self.incarnation = incarnation
         self._record(encode_record(Kind.INCARNATION, incarnation))
 
+    def set_origin(self, origin: Origin) -> None:
+        self.origin = origin
+        self._record(encode_record(Kind.ORIGIN, 0, 0, msgspec.msgpack.encode(origin)))
+
+    def set_first_disk(self, server: str, disk: int) -> None:
+        self.first_disks[server] = disk
+        self._record(encode_record(Kind.FIRST_DISK, disk, 0, server.encode()))
+
     def become_member(self, founders: dict[str, int]) -> None:
-        assert self.is_learner, "already a member"
-        self.is_learner, self.founders = False, founders
+        assert self.is_newcomer, "already a member"
+        self.is_newcomer, self.founders = False, founders
         self._record(self._encode_disk())
 
     def compact(self, index: int, state: Iterable[bytes], keep_from: int) -> None:
@@ -291,12 +321,15 @@ class Journal:
             encode_record(Kind.INCARNATION, self.incarnation),
             self._encode_disk(),
             encode_record(Kind.VOTE, self.term, 0, (self.vote or "").encode()),
+            *(encode_record(Kind.FIRST_DISK, disk, 0, server.encode()) for server, disk in self.first_disks.items()),
         ]
+        if self.origin is not None:
+            head.append(encode_record(Kind.ORIGIN, 0, 0, msgspec.msgpack.encode(self.origin)))
         return _NewFile(head, snapshot, entries, missing)
 
     def _encode_disk(self) -> bytes:
         founders = msgspec.msgpack.encode(self.founders, order="deterministic")
-        return encode_record(Kind.DISK, self.disk_id, not self.is_learner, founders)
+        return encode_record(Kind.DISK, self.disk_id, not self.is_newcomer, founders)
 
     def _drop_next(self) -> None:
         if self._next is not None and self._next.file is not None:

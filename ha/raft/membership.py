@@ -1,126 +1,148 @@
-"""How a disk becomes a member's: when a cluster is founded, and after a member lost its disk.
+"""The driver's half of membership changes: callers that wait for one, the transport's peers, and leaving.
 
-Raft lets a member return after a crash because it remembers its votes and the entries that it acknowledged. A member
-whose disk was emptied or replaced remembers nothing. If the others trusted it, it could vote twice in a term, and the
-quorum behind an acknowledged entry could have a hole. The member itself cannot know that it ever had another disk.
+A request goes to the leader once, as in etcd. Its caller gets the result when this member applies the configuration
+that names the request, or when the leader refuses it. If the leader is lost in between, the caller times out.
 
-So every disk has an identity. A member draws it when it finds the disk empty, and makes it durable before it sends
-anything. Until the disk is a member's, its owner is a **learner** (a non-voting server, thesis 4.2.1). It grants no
-votes and no pre-votes, does not campaign and does not propose. The leader sends it the log like any follower, but
-ignores its responses: for commits, for read indexes and for the check that a majority still responds. A learner
-becomes a member in one of two ways.
-
-**Founding.** Nothing was ever acknowledged if at some moment *all* disks of the cluster were learners'. A learner asks
-every peer (`MembershipQuery`). When all have responded that they are learners, it asks a second time. If all responses
-are the same, disks included, then all were learners at the moment between the two rounds. The learner becomes a member
-and records the disks of that moment, the *founders*. It sends them to every peer, and to any peer that asks. A learner
-that finds its own disk among them becomes a member too: it was a learner at that moment, and still is. Crashes in
-between do no harm, because the identities are durable.
-
-**Admission.** When a learner responds to a leader, the leader appends an entry that names the learner and its disk
-(`Admission`). A learner becomes a member when it applies an entry with its own disk, or restores a snapshot that
-contains it. Why this is safe: let W be the learner, T the term in which the entry was committed, and F the majority
-that holds the entry (W is not part of it).
-
-* *Entries.* Every entry that W's old disk helped to acknowledge up to term T is in the log of T's leader, before the
-  admission (paper 5.4.3: the votes of the old disk were valid when it cast them). The old disk acknowledged nothing
-  after it was lost. So W holds all these entries again before its responses count.
-* *Votes up to T.* W does not vote in the term in which it becomes a member, which is at least T, nor in earlier terms.
-* *Votes after T.* Let X be a candidate that holds a vote of the old disk in a later term. X became a candidate before
-  the disk was lost, so X lacks the admission. X also needs a vote from F, because the members outside F, W included,
-  are no majority. But each member of F that learns of the later term after it received the admission finds that X's
-  log is behind its own (paper 5.4.1).
-
-So the log itself records which disk belongs to which member, and no configuration has to distinguish a new cluster from
-an old one. The price: a new cluster waits for all its members, and of `2 f + 1` members, f + 1 others must be up before
-one can return. If a majority loses its disks, the rest stops, which is right.
-
-Rejected:
-
-* a configuration option (etcd's ``initial-cluster-state``): a static pod cannot change it once the cluster runs;
-* admitting a learner once its log is as long as the leader's: this forgets its votes;
-* asking f + 1 others for their state (Viewstamped Replication Revisited, 4.3): this is unsafe while a candidate holds
-  votes from before the loss (Michael et al., "Recovering Shared Objects Without Stable Storage", DISC 2017).
+A member that learns of its own removal, from the log or from a peer's refusal, stops one election timeout later. Until
+then it can respond to the client that removed it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from typing import NoReturn, cast
 
-import msgspec
+import trio
+from msgspec.structs import replace
 
-from ha.raft.journal import Journal
-from ha.raft.messages import MembershipInfo, MembershipQuery, Message
-
-_ADMISSION = b"\x7f"
-"""The first byte of the command; PySyncObj uses smaller ones."""
-
-
-class Admission(msgspec.Struct, frozen=True, array_like=True):
-    """From this entry on, the disk belongs to the member."""
-
-    member: str
-    disk: int
+from ha.raft.bootstrap import ID_BITS
+from ha.raft.configuration import Change, Configuration, Origin
+from ha.raft.core import RaftCore
+from ha.raft.errors import ChangeRefusedError, OutcomeUnknownError, RejoinError, RemovedError
+from ha.raft.messages import ChangeRefused, ChangeRequest
+from ha.raft.transport import PeerTransport
+from ha.raft.waiting import Alarm, Pending, Timeouts
+from ha.world import Address, Random
 
 
-def encode_admission(member: str, disk: int) -> bytes:
-    return _ADMISSION + msgspec.msgpack.encode(Admission(member, disk))
-
-
-def decode_admission(command: bytes) -> Admission | None:
-    """Return None for any other command."""
-    return msgspec.msgpack.decode(command[1:], type=Admission) if command[:1] == _ADMISSION else None
-
-
-class Founding:
-    """Exchanges disk identities with the peers until a new cluster can be founded."""
+class Membership:
+    """The members of the cluster, as one running member sees them."""
 
     def __init__(
         self,
-        name: str,
-        peers: Iterable[str],
-        journal: Journal,
-        messages: list[tuple[str, Message]],
-        become_member: Callable[[dict[str, int]], None],
+        core: RaftCore,
+        origin: Origin,
+        transport: PeerTransport,
+        alarm: Alarm,
+        timeouts: Timeouts,
+        random: Random,
     ) -> None:
-        """`messages` takes what to send after the next sync. `become_member` is called with the founders."""
-        self._name, self._peers, self._journal = name, sorted(peers), journal
-        self._messages, self._become_member = messages, become_member
-        self._round = 0
-        self._responses: dict[str, int] = {}
-        """The disks of the peers that responded in this round that they are learners."""
-        self._previous: dict[str, int] = {}
-        """The responses of the last complete round."""
+        self.origin = replace(origin, configuration=core.configurations.applied)
+        """This member, with the configuration that it has applied."""
+        self.must_rejoin = False
+        """Whether its disk was empty, and the arguments do not describe the cluster of its peers."""
+        self._core, self._transport = core, transport
+        self._alarm, self._timeouts, self._random = alarm, timeouts, random
+        self._is_from_arguments = not origin.has_changed
+        self._calls: dict[int, Pending] = {}
+        self._unsent: list[ChangeRequest] = []
+        self._connected_for: Configuration | None = None
+        """The latest configuration when the transport's peers were set. None: set them again."""
+        self._is_stale = False
+        self._must_leave = trio.Event()
+        transport.handshake.on_origin = self._on_origin
+        core.on_configuration_applied = self._on_applied
+        self._follow_configuration()
+        self._on_committed(self.origin.configuration)
 
-    def query_peers(self) -> None:
-        """Begin a new round."""
-        self._round += 1
-        self._responses = {}
-        self._messages += [(peer, MembershipQuery(self._journal.disk_id, self._round)) for peer in self._peers]
-        self._finish_round()
+    async def change(self, change: Change) -> Configuration:
+        """Return the configuration after the change, once it is committed.
 
-    def on_query(self, peer: str, query: MembershipQuery) -> None:
-        self._messages.append((peer, self._info(query.round)))
+        Raises ChangeRefusedError (definite), RequestTimeoutError or OutcomeUnknownError.
+        """
+        request = ChangeRequest(self._random.getrandbits(ID_BITS) + 1, change)
+        call = self._calls[request.id] = Pending(self._timeouts.deadline())
+        self._unsent.append(request)
+        self._alarm.ring()
+        try:
+            return cast(Configuration, await self._timeouts.wait(call))
+        finally:
+            del self._calls[request.id]
 
-    def on_info(self, peer: str, info: MembershipInfo) -> None:
-        if not self._journal.is_learner:
+    def connected_s(self, peer: str) -> float | None:
+        """Return how long this member has been connected to a peer without a break. None: it is not."""
+        return self._transport.connected_s(peer)
+
+    async def run(self, linger_s: float) -> NoReturn:
+        """Wait until this member must leave. Raises RemovedError or RejoinError."""
+        await self._must_leave.wait()
+        if self.must_rejoin:
+            raise RejoinError("the cluster has changed: this member must join it again")
+        await trio.sleep(linger_s)
+        raise RemovedError("the member has been permanently removed from the cluster")
+
+    # -- called by the driver ------------------------------------------------------------------------------
+
+    def before_tick(self) -> None:
+        """Pass requests to the leader."""
+        core = self._core
+        if self._is_stale:
+            self._follow_configuration()
+        leader = core.leader
+        if not self._unsent or leader is None or core.is_newcomer:
             return
-        if info.founders.get(self._name) == self._journal.disk_id:
-            self._become_member(info.founders)
-        elif info.is_learner and info.round == self._round:
-            self._responses[peer] = info.disk
-            self._finish_round()
+        if leader == core.name or self._transport.is_connected(leader):
+            requests, self._unsent = [request for request in self._unsent if request.id in self._calls], []
+            for request in requests:
+                if leader == core.name:
+                    core.step(leader, request)
+                else:
+                    self._transport.send(leader, request)
 
-    def _info(self, round_: int) -> MembershipInfo:
-        return MembershipInfo(self._journal.disk_id, self._journal.is_learner, self._journal.founders, round_)
+    def after_tick(self) -> None:
+        core = self._core
+        while core.changes.refusals:
+            peer, refusal = core.changes.refusals.pop(0)
+            if peer == core.name:
+                self.on_refusal(refusal)
+            else:
+                self._transport.send(peer, refusal)
+        self._is_stale = self._connected_for is not core.configurations.latest
+        if self._is_stale or (self._unsent and core.is_leader):
+            self._alarm.ring()
 
-    def _finish_round(self) -> None:
-        """Found the cluster if two complete rounds in a row had the same responses."""
-        if len(self._responses) < len(self._peers):
-            return
-        if self._responses == self._previous:
-            self._become_member({**self._previous, self._name: self._journal.disk_id})
-            self._messages += [(peer, self._info(0)) for peer in self._peers]
-        else:
-            self._previous = self._responses
-            self.query_peers()
+    def on_refusal(self, refusal: ChangeRefused) -> None:
+        if (call := self._calls.get(refusal.id)) is not None:
+            call.fail(ChangeRefusedError(refusal.objection))
+
+    def close(self) -> None:
+        for call in self._calls.values():
+            call.fail(OutcomeUnknownError("the member stopped before the change was applied here"))
+
+    def _follow_configuration(self) -> None:
+        """Set the transport's peers. This waits one turn, so that a removed peer is sent its last messages."""
+        configurations = self._core.configurations
+        self._connected_for = configurations.latest
+        addresses = {name: Address.parse(address) for name, address in configurations.addresses.items()}
+        self._transport.set_peers(self.origin, addresses)
+
+    def _on_applied(self, configuration: Configuration) -> None:
+        self.origin, self._connected_for = replace(self.origin, configuration=configuration), None
+        self._on_committed(configuration)
+
+    def _on_committed(self, configuration: Configuration) -> None:
+        if (call := self._calls.get(configuration.request)) is not None:
+            call.finish(configuration)
+        if self.origin.name in configuration.removed:
+            self._must_leave.set()
+
+    def _on_origin(self, theirs: Origin) -> None:
+        """Learn from a handshake that this member was removed, or that its empty disk has a wrong origin."""
+        ours, configuration = self.origin, theirs.configuration
+        if self._core.is_newcomer and theirs.has_changed and (own := ours.configuration.find(ours.name)) is not None:
+            server = configuration.find_address(own.address)
+            is_replaced = ours.name in configuration.removed
+            if server is not None and (is_replaced or (self._is_from_arguments and server.has_started)):
+                self.must_rejoin = True
+                self._must_leave.set()
+        if configuration.cluster_id == ours.configuration.cluster_id:
+            self._on_committed(configuration)

@@ -5,7 +5,7 @@ match them. An acknowledgement that was delayed over an election is recognised a
 repair is ignored. And a broadcast that a majority acknowledged confirms leadership. Followers do not respond to an
 append with the sequence `NO_RESPONSE`: it only carries the commit index.
 
-A member whose disk was empty is a *learner* (`ha.raft.membership`). Its responses carry the identity of its disk.
+A member whose disk was empty is a *newcomer* (`ha.raft.admission`). Its responses carry the identity of its disk.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from __future__ import annotations
 from typing import TypeAlias
 
 import msgspec
+
+from ha.raft.configuration import Change, Objection
 
 NO_RESPONSE = 0
 Entry: TypeAlias = tuple[bytes, int, int]
@@ -48,7 +50,7 @@ class RequestVote(_Message, frozen=True, tag="request_vote", omit_defaults=True)
 
 
 class TimeoutNow(_Message, frozen=True, tag="timeout_now"):
-    """The leader's request that its successor start an election (thesis 3.10, `ha.raft.ticking`)."""
+    """The leader's request that its successor start an election (thesis 3.10)."""
 
     term: int
 
@@ -89,8 +91,8 @@ class Appended(_Message, frozen=True, tag="appended"):
     term: int
     sequence: int
     match_index: int
-    learner_disk: int = 0
-    """The disk of a learner, whose responses do not count; 0 for a member."""
+    newcomer_disk: int = 0
+    """The disk of a newcomer, whose responses do not count; 0 for a member."""
 
 
 class Rejected(_Message, frozen=True, tag="rejected"):
@@ -99,7 +101,7 @@ class Rejected(_Message, frozen=True, tag="rejected"):
     term: int
     sequence: int
     next_index: int
-    learner_disk: int = 0
+    newcomer_disk: int = 0
 
 
 class SnapshotChunk(_Message, frozen=True, tag="snapshot_chunk"):
@@ -122,23 +124,41 @@ class SnapshotReceived(_Message, frozen=True, tag="snapshot_received"):
     sequence: int
     index: int
     offset: int
-    learner_disk: int = 0
+    newcomer_disk: int = 0
 
 
 class MembershipQuery(_Message, frozen=True, tag="who_are_you"):
-    """A learner asks for the receiver's disk and state. `round` counts the attempts."""
+    """A newcomer asks for the receiver's disk and state. `round` counts the attempts."""
 
     disk: int
     round: int
 
 
 class MembershipInfo(_Message, frozen=True, tag="i_am"):
-    """The sender's disk, and whether it is a learner. `founders`: the members' disks, if the sender knows them."""
+    """The sender's disk, and whether it is a newcomer. `founders`: the members' disks, if the sender knows them."""
 
     disk: int
-    is_learner: bool
+    is_newcomer: bool
     founders: dict[str, int]
     round: int
+
+
+class FirstDisk(_Message, frozen=True, tag="first_disk"):
+    """Response to the query of a server that was added: the sender has never seen it with another disk."""
+
+    disk: int
+
+
+class ChangeRequest(_Message, frozen=True, tag="change_request"):
+    """Asks the leader to change the configuration."""
+
+    id: int
+    change: Change
+
+
+class ChangeRefused(_Message, frozen=True, tag="change_refused"):
+    id: int
+    objection: Objection
 
 
 class Forward(_Message, frozen=True, tag="forward"):
@@ -175,8 +195,10 @@ RaftMessage: TypeAlias = (
     | SnapshotReceived
     | MembershipQuery
     | MembershipInfo
+    | FirstDisk
+    | ChangeRequest
 )
 """Handled by `ha.raft.core`."""
 
-Message: TypeAlias = RaftMessage | Forward | ReadRequest | ReadResponse
-"""Everything that members send. The last three are handled by `ha.raft.replica`."""
+Message: TypeAlias = RaftMessage | Forward | ReadRequest | ReadResponse | ChangeRefused
+"""Everything that members send. The last four are handled by `ha.raft.replica`."""

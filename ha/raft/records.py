@@ -15,7 +15,9 @@ The file is a sequence of *batches*. A batch is what one sync made durable:
     | vote        | term           |               | member or none |                                            |
     | snapshot    | last index     | its term      | state          |                                            |
     | incarnation | start counter  |               |                |                                            |
-    | disk        | its identity   | 1: a member's | its founders   | b is 0 for a learner: `ha.raft.membership` |
+    | disk        | its identity   | 1: a member's | its founders   | b is 0 for a newcomer: `ha.raft.admission` |
+    | origin      |                |               | `Origin`       | missing on the disks of early releases     |
+    | first disk  | its identity   |               | a new server   | see `ha.raft.admission`                    |
 
 There is one CRC per batch, not per record, because a batch becomes durable as a whole. The next batch is written only
 after the sync of this one has returned. (One sync may make several batches durable in a file that is not in use yet.)
@@ -69,6 +71,8 @@ class Kind(IntEnum):
     SNAPSHOT = 4
     INCARNATION = 5
     DISK = 6
+    ORIGIN = 7
+    FIRST_DISK = 8
 
 
 class Record(NamedTuple):

@@ -14,7 +14,7 @@ deadline.
 **Proposals** are applied exactly once (`ha.raft.sessions`). A proposal goes to the leader, and its caller gets the
 result when *this* member applies it. When leader or term change, or the connection to the leader is new, the member
 sends every pending proposal again, in order and with the same identity. So a proposal is lost only if its caller gives
-up. A learner (`ha.raft.membership`) keeps its proposals until it is a member.
+up. A newcomer (`ha.raft.admission`) keeps its proposals until it is a member.
 
 **Reads.** A barrier requests a read index from the leader (`RaftCore.read_index`) and waits until this member has
 applied it. Barriers that arrive in the same turn share a request.
@@ -37,38 +37,32 @@ from math import inf
 
 import trio
 
-from ha.raft.core import RaftCore, Timing
+from ha.raft import bootstrap
+from ha.raft.bootstrap import ID_BITS
+from ha.raft.configuration import Configuration, Origin
+from ha.raft.core import RaftCore
+from ha.raft.elections import Timing
 from ha.raft.errors import NoLeaderError, OverloadedError, RaftError, RequestTimeoutError, TooLargeError
 from ha.raft.interface import MAX_COMMAND_BYTES, Engine, StateMachine, Status
 from ha.raft.journal import Journal
-from ha.raft.messages import Forward, Message, ReadRequest, ReadResponse, SnapshotChunk
+from ha.raft.membership import Membership
+from ha.raft.messages import ChangeRefused, Forward, Message, ReadRequest, ReadResponse, SnapshotChunk
 from ha.raft.sessions import Proposals
 from ha.raft.ticking import TickingCore
-from ha.raft.transport import PeerEvent, PeerTiming, PeerTransport
+from ha.raft.transport import PeerEvent, PeerTransport, peer_timing
 from ha.raft.waiting import Alarm, Pending, Timeouts
 from ha.world import Address, Credentials, Host
 
 MAX_PENDING = 20_000
 MAX_INBOX = 4096
 FORWARD_BYTES = 1 << 20
-_ID_BITS = 62
-
-
-def _peer_timing(heartbeat_s: float, election_s: float, *, is_hardened: bool) -> PeerTiming:
-    """Return the periods of the connections. They shrink with a short election timeout, down to a floor."""
-    if is_hardened:
-        dial_s, dead_s, backoff_s = election_s, 3 * election_s, election_s / 2
-    else:  # rafthttp: peerDialTimeout, ConnReadTimeout, DialRetryFrequency
-        second = min(1.0, election_s)
-        dial_s, dead_s, backoff_s = second + election_s, 5 * second, second / 10
-    dead_s = max(1.0, dead_s)
-    return PeerTiming(
-        dial_s=max(0.25, dial_s), ping_s=dead_s / 3, dead_s=dead_s, backoff_s=max(0.1, backoff_s), flush_s=heartbeat_s
-    )
 
 
 class Replica(Engine):
-    """The engine on the hardened core."""
+    """The engine on the hardened core. `configuration` describes `peers`. `ha.raft.bootstrap` explains the start."""
+
+    membership: Membership
+    """Exists once `run` has started."""
 
     def __init__(
         self,
@@ -86,12 +80,16 @@ class Replica(Engine):
         snapshot_every: int = 10_000,
         request_timeout_s: float = inf,
         is_hardened: bool = True,
+        configuration: Configuration | None = None,
+        joins: bool = False,
+        force_new_cluster: bool = False,
     ) -> None:
         super().__init__(host, name, peers, heartbeat_s, election_s)
         self._is_hardened = is_hardened
-        self._peers = peers
+        self._peers, self._given = peers, configuration or Configuration.of(peers)
+        self._joins, self._forces, self._directory = joins, force_new_cluster, directory
         self._timing = Timing(heartbeat_s, election_s, snapshot_every)
-        self._path = f"{directory}/journal"
+        self._path = bootstrap.journal_path(directory)
         self._core: RaftCore | None = None
         self._alarm = Alarm()
         self._room = trio.lowlevel.ParkingLot()
@@ -105,7 +103,7 @@ class Replica(Engine):
         self._last_read_request = 0
         self._confirmed_reads: list[tuple[int, list[Pending]]] = []
         """Read indexes that are not applied yet, with their reads."""
-        timing = _peer_timing(heartbeat_s, election_s, is_hardened=is_hardened)
+        timing = peer_timing(heartbeat_s, election_s, is_hardened=is_hardened)
         self._transport = PeerTransport(
             host, name=name, peers=peers, port=peer_port, token=cluster_token, timing=timing, handler=self, tls=tls
         )
@@ -155,6 +153,17 @@ class Replica(Engine):
         self._alarm.ring()
         await self._timeouts.wait(call)
 
+    async def transfer_leadership(self, successor: str) -> None:
+        """Pass the leadership to a voter, and wait until it leads. Raises RequestTimeoutError."""
+        assert self._core is not None
+        self._core.transfer_leadership(successor)
+        self._alarm.ring()
+        with trio.move_on_after(2 * self._leader_timeout_s):
+            while self._leadership[0] != successor:
+                await self._leadership_changed.wait()
+            return
+        raise RequestTimeoutError(f"{successor} did not take over")
+
     async def _wait_leader(self) -> None:
         if self._is_hardened:
             await super()._wait_leader()
@@ -177,7 +186,7 @@ class Replica(Engine):
             role=role,
             last_log_index=core.journal.last_index if core else 0,
             peers_connected=self._transport.connected,
-            is_learner=core.is_learner if core else False,
+            is_learner=core is not None and (core.is_newcomer or not core.is_voter),
         )
 
     @property
@@ -189,26 +198,25 @@ class Replica(Engine):
     # -- the driver ----------------------------------------------------------------------------------------
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        fresh_id = self._host.random.getrandbits(_ID_BITS)
-        journal = await Journal.open(self._host.disk, self._path, fresh_id=fresh_id)
+        """See `Engine`. Also raises JoinError, and in exception groups RemovedError and RejoinError."""
+        origin = Origin(self._name, self._given)
+        if self._joins and "journal" not in self._host.disk.list(self._directory):
+            origin = await bootstrap.join(self._name, self._peers, self._transport.ask_origin)
+        fresh_id = self._host.random.getrandbits(ID_BITS)
+        journal = await Journal.open(self._host.disk, self._path, fresh_id=fresh_id, origin=origin)
         try:
             # Random: responses to requests from before a restart may still arrive.
-            self._last_read_request = self._host.random.getrandbits(_ID_BITS)
-            core = self._core = (RaftCore if self._is_hardened else TickingCore)(
-                self._name,
-                [peer for peer in self._peers if peer != self._name],
-                journal=journal,
-                machine=self._proposals,
-                clock=trio.current_time,
-                random=self._host.random,
-                timing=self._timing,
-            )
-            if not core.is_learner:
+            self._last_read_request = self._host.random.getrandbits(ID_BITS)
+            if self._forces:
+                await bootstrap.force_new_cluster(self._host, journal)
+            core = self._core = self._create_core(journal)
+            if not core.is_newcomer:
                 self._proposals.incarnation = journal.incarnation
             self._set_leadership(core.leader, core.term, core.role)
             async with self._open_nursery(core) as nursery:
                 nursery.start_soon(self._alarm.run)
                 nursery.start_soon(self._timeouts.run)
+                nursery.start_soon(self.membership.run, self._timing.election_s)
                 nursery.start_soon(self._rewrite_when_compacted, journal)
                 await nursery.start(self._transport.run)
                 task_status.started()
@@ -216,6 +224,24 @@ class Replica(Engine):
         finally:
             journal.close()
             self._close()
+
+    def _create_core(self, journal: Journal) -> RaftCore:
+        assert journal.origin is not None
+        origin, random = bootstrap.with_addresses(journal.origin, self._given), self._host.random
+        self._name = self._proposals.member = origin.name
+        kind, machine, clock = RaftCore if self._is_hardened else TickingCore, self._proposals, trio.current_time
+        core = kind(
+            origin.name,
+            (),
+            journal=journal,
+            machine=machine,
+            clock=clock,
+            random=random,
+            timing=self._timing,
+            origin=origin,
+        )
+        self.membership = Membership(core, origin, self._transport, self._alarm, self._timeouts, random)
+        return core
 
     @asynccontextmanager
     async def _open_nursery(self, core: RaftCore) -> AsyncIterator[trio.Nursery]:
@@ -239,7 +265,7 @@ class Replica(Engine):
         try:
             await trio.sleep_forever()
         finally:
-            core.transfer_leadership()
+            core.transfer_leadership(core.longest_connected() if core.is_leader else None)
             self._alarm.ring()
             with trio.move_on_after(self._timing.election_s) as limit:  # etcd's Raft then aborts the transfer
                 limit.shield = True
@@ -255,6 +281,10 @@ class Replica(Engine):
             for read in reads:
                 read.fail(NoLeaderError("the member stopped"))
         self._clear_leader()
+        if self._core is not None:
+            self.membership.close()
+            if self.membership.must_rejoin:
+                self._host.disk.remove(self._path)
 
     async def _drive(self, core: RaftCore, journal: Journal) -> None:
         while True:
@@ -299,8 +329,10 @@ class Replica(Engine):
             self._send_proposals(core)
         if self._new_reads:
             self._request_read_index(core)
+        self.membership.before_tick()
         core.tick()
-        if not core.is_learner and self._proposals.lacks_session:
+        self.membership.after_tick()
+        if not core.is_newcomer and self._proposals.lacks_session:
             self._start_session(core)
         for token, index in core.take_reads():
             self._on_read_index(token, index)
@@ -325,6 +357,8 @@ class Replica(Engine):
             core.read_index((peer, message.id))
         elif isinstance(message, ReadResponse):
             self._on_read_index(message.id, message.index)
+        elif isinstance(message, ChangeRefused):
+            self.membership.on_refusal(message)
         else:
             core.step(peer, message)
 

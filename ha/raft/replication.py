@@ -6,7 +6,9 @@ ignored. Otherwise a pipeline of rejected appends would be sent again once for e
 
 A follower that needs an entry which the log no longer holds receives the snapshot instead (`ha.raft.snapshots`).
 
-A learner (`ha.raft.membership`) receives the log like any follower, but its responses count for nothing: not for the
+A learner (`ha.raft.configuration`) receives the log, and only the voters' responses make a majority.
+
+A newcomer (`ha.raft.admission`) receives the log like any follower, but its responses count for nothing: not for the
 commit index, not for a read index, and not for the leader's check that a majority still responds. When a follower's
 response names a new disk, the leader proposes an entry that admits it.
 """
@@ -14,12 +16,12 @@ response names a new disk, the leader proposes an entry that admits it.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from operator import itemgetter
 from typing import TypeAlias
 
 from ha.raft.adapter import SyncObjAdapter
-from ha.raft.membership import encode_admission
+from ha.raft.admission import encode_admission
 from ha.raft.messages import (
     NO_RESPONSE,
     Append,
@@ -41,9 +43,9 @@ _command = itemgetter(0)
 class Progress:
     """What the leader knows of one follower."""
 
-    def __init__(self, next_index: int, learner_disk: int = 0) -> None:
+    def __init__(self, next_index: int, newcomer_disk: int = 0) -> None:
         self.next_index = next_index
-        self.learner_disk = learner_disk
+        self.newcomer_disk = newcomer_disk
         """0: the follower is a member."""
         self.acknowledged_sequence = 0
         self.transfer: Transfer | None = None
@@ -95,9 +97,10 @@ class Progress:
 class Replicator:
     """Sends the log to the followers while this member leads."""
 
-    def __init__(self, raft: SyncObjAdapter, state: ReplicatedState, peers: Iterable[str], heartbeat_s: float) -> None:
+    def __init__(self, raft: SyncObjAdapter, state: ReplicatedState, heartbeat_s: float) -> None:
         self._raft, self._journal, self._state = raft, raft.journal, state
-        self._peers = sorted(peers)
+        self._peers: list[str] = []
+        self._voters: Sequence[str] = ()
         self._heartbeat_s = heartbeat_s
         self.sequence = 0
         """The number of the last broadcast."""
@@ -114,10 +117,23 @@ class Replicator:
         next_index = self._journal.last_index + 1
         self._progress = {peer: Progress(next_index) for peer in self._peers}
 
+    def set_followers(self, followers: Iterable[str], voters: Sequence[str]) -> None:
+        """Send to these servers from now on. One that is dropped still learns that its removal is committed."""
+        self._peers, self._voters = sorted(followers), voters
+        if self._raft.is_leader:
+            if self._progress.keys() - self._peers:
+                self._announce_commit()
+            next_index = self._journal.last_index + 1
+            self._progress = {peer: self._progress.get(peer) or Progress(next_index) for peer in self._peers}
+
+    @property
+    def has_followers(self) -> bool:
+        return bool(self._peers)
+
     def peer_connected(self, peer: str) -> None:
         """Send to this peer from now on. What was in flight is lost."""
         self._connected.add(peer)
-        if self._raft.is_leader:
+        if self._raft.is_leader and peer in self._progress:
             match = self._raft.match_index(peer)
             next_index = match + 1 if match else self._progress[peer].next_index
             self._progress[peer].restart(next_index, next_sequence=self.sequence + 1)
@@ -127,13 +143,14 @@ class Replicator:
         self._connected.discard(peer)
 
     def take_admissions(self) -> list[bytes]:
-        """Return the commands that admit learners; the leader appends them to the log."""
+        """Return the commands that admit newcomers; the leader appends them to the log."""
         admissions, self._admissions = self._admissions, []
         return admissions
 
     def confirmed_sequence(self) -> int:
-        """Return the last broadcast that a majority acknowledged, this member included."""
-        acknowledged = sorted([self.sequence, *(p.acknowledged_sequence for p in self._progress.values())])
+        """Return the last broadcast that a majority of the voters acknowledged."""
+        name, progress = self._raft.name, self._progress
+        acknowledged = sorted(self.sequence if v == name else progress[v].acknowledged_sequence for v in self._voters)
         return acknowledged[(len(acknowledged) - 1) // 2]
 
     # -- sending -------------------------------------------------------------------------------------------
@@ -157,7 +174,7 @@ class Replicator:
         self.sequence += 1
         shared: dict[tuple[int, bool], Append] = {}
         for peer in peers:
-            if peer in self._connected:
+            if peer in self._connected and peer in self._progress:
                 self._send_to(peer, shared)
 
     def _send_to(self, peer: str, shared: dict[tuple[int, bool], Append]) -> None:
@@ -209,10 +226,12 @@ class Replicator:
 
     def on_response(self, peer: str, response: Response) -> None:
         """Handle a follower's response of the current term."""
-        if response.learner_disk != self._progress[peer].learner_disk:
-            self._on_disk_changed(peer, response.learner_disk)
+        if peer not in self._progress:
+            return
+        if response.newcomer_disk != self._progress[peer].newcomer_disk:
+            self._on_disk_changed(peer, response.newcomer_disk)
         progress = self._progress[peer]
-        if not response.learner_disk:
+        if not response.newcomer_disk:
             progress.acknowledged_sequence = max(progress.acknowledged_sequence, response.sequence)
         if isinstance(response, Appended):
             self._on_appended(peer, progress, response)
@@ -221,18 +240,18 @@ class Replicator:
         else:
             self._on_snapshot_received(peer, progress, response)
 
-    def _on_disk_changed(self, peer: str, learner_disk: int) -> None:
+    def _on_disk_changed(self, peer: str, newcomer_disk: int) -> None:
         """Start again with a follower that lost its disk. 0: the log has admitted its new disk."""
-        self._progress[peer].learner_disk = learner_disk
-        if learner_disk:
+        self._progress[peer].newcomer_disk = newcomer_disk
+        if newcomer_disk:
             self._raft.reset_match(peer)
-            self._progress[peer] = Progress(self._journal.last_index + 1, learner_disk)
-            if self._state.disks.get(peer) != learner_disk:
-                self._admissions.append(encode_admission(peer, learner_disk))
+            self._progress[peer] = Progress(self._journal.last_index + 1, newcomer_disk)
+            if self._state.disks.get(peer) != newcomer_disk:
+                self._admissions.append(encode_admission(peer, newcomer_disk))
 
     def _record_match(self, peer: str, response: Response, match_index: int) -> None:
         """Count a member's log towards the commit index, and its response towards the leader's majority."""
-        if not response.learner_disk:
+        if not response.newcomer_disk:
             self._raft.record_match(peer, match_index)
 
     def _on_appended(self, peer: str, progress: Progress, response: Appended) -> None:

@@ -9,7 +9,7 @@ below the floor are complete or abandoned, and are never applied again. Neither 
 whose callers are gone. So the table holds, per member, one incarnation, one floor, and the applied numbers above it: at
 most as many as the member proposed since its oldest pending proposal.
 
-A member with an empty disk has lost its start counter. When the log admits the new disk (`ha.raft.membership`), the
+A member with an empty disk has lost its start counter. When the log admits the new disk (`ha.raft.admission`), the
 table skips more incarnations than one disk can use, and the member counts on from there. So proposals of the old disk
 that are still in transit are rejected.
 """
@@ -116,10 +116,10 @@ class Proposals:
     """
 
     def __init__(self, member: str, machine: StateMachine) -> None:
-        self._member, self._machine = member, machine
+        self.member, self._machine = member, machine
         self._sessions = Sessions()
         self.incarnation = 0
-        """0 for a learner. The log may hold requests of its old disk, which have no caller here."""
+        """0 for a newcomer. The log may hold requests of its old disk, which have no caller here."""
         self.has_results = False
         """Whether a caller was woken since this was last reset."""
         self._next_sequence = 0
@@ -159,7 +159,7 @@ class Proposals:
             call = self._pending.get(sequence)
             if call is not None and not call.is_done:
                 call.was_sent = True
-                requests.append(_encode(Request(self._member, self.incarnation, sequence, floor, call.command)))
+                requests.append(_encode(Request(self.member, self.incarnation, sequence, floor, call.command)))
         self._unsent = []
         return requests
 
@@ -167,13 +167,13 @@ class Proposals:
     def lacks_session(self) -> bool:
         """Whether the log would drop this member's proposals.
 
-        It is a learner, or a founder that the log has also admitted, which started a new session.
+        It is a newcomer, or a founder that the log has also admitted, which started a new session.
         """
-        return not self.incarnation or self.incarnation < self._sessions.incarnation(self._member)
+        return not self.incarnation or self.incarnation < self._sessions.incarnation(self.member)
 
     def start_session(self, incarnation: int) -> int:
         """Begin a session that the log accepts, at or after this incarnation. Return its incarnation."""
-        self.incarnation = max(incarnation, self._sessions.incarnation(self._member) + 1)
+        self.incarnation = max(incarnation, self._sessions.incarnation(self.member) + 1)
         return self.incarnation
 
     def close(self) -> None:
@@ -194,7 +194,7 @@ class Proposals:
         if not self._sessions.record(request):
             return
         result = self._machine.apply(index, request.command)
-        if request.member == self._member and request.incarnation == self.incarnation:
+        if request.member == self.member and request.incarnation == self.incarnation:
             call = self._pending.get(request.sequence)
             if call is not None:
                 call.finish(result)
@@ -213,7 +213,7 @@ class Proposals:
         self._sessions.restore(_decode_sessions(next(parts)))
         self._machine.restore(parts)
         for sequence, call in self._pending.items():
-            has_applied = self._sessions.has_applied(self._member, self.incarnation, sequence)
+            has_applied = self._sessions.has_applied(self.member, self.incarnation, sequence)
             if has_applied or (call.was_sent and self.lacks_session):
                 call.fail(OutcomeUnknownError("the command may have been applied, but a snapshot replaced its result"))
 

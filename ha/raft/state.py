@@ -1,4 +1,4 @@
-"""What a member has applied from the log: the state machine, the admitted disks, and a digest.
+"""What a member has applied from the log: the state machine, the admitted disks, the configuration, a digest.
 
 The *digest* is a running checksum over every applied entry (index, term, command) since the first one. Snapshots
 contain it. Members that applied the same entries have the same digest at the same index, and a restarted member
@@ -18,8 +18,9 @@ from typing import Protocol
 import msgspec
 
 from ha.raft.adapter import REGULAR
+from ha.raft.admission import decode_admission
+from ha.raft.configuration import CONFIGURATION, Configuration, decode_configuration
 from ha.raft.interface import StateMachine
-from ha.raft.membership import decode_admission
 
 DIGEST_INTERVAL = 64
 """Every member remembers the digests at multiples of this index."""
@@ -36,11 +37,12 @@ class Machine(StateMachine, Protocol):
         ...
 
 
-class _Header(msgspec.Struct, frozen=True, array_like=True):
+class _Header(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """The first part of a snapshot; the others are the machine's."""
 
     digest: int
     disks: list[tuple[str, int]]
+    configuration: Configuration | None = None
 
 
 class ReplicatedState:
@@ -50,6 +52,8 @@ class ReplicatedState:
         self._machine = machine
         self.disks: dict[str, int] = {}
         """The disk of each member that the log admitted."""
+        self.configuration: Configuration | None = None
+        """The last one in the log. None: there was none."""
         self.digest = 0
         self.digests: deque[tuple[int, int]] = deque(maxlen=MAX_DIGESTS)
         """Recent indexes, each with the digest at that index."""
@@ -67,22 +71,29 @@ class ReplicatedState:
             self.digests.append((index, self.digest))
         if command[:1] == REGULAR:
             self._machine.apply(index, command[1:])
+        elif command[:1] == CONFIGURATION:
+            self.configuration = decode_configuration(command)
         elif (admitted := decode_admission(command)) and self.disks.get(admitted.member) != admitted.disk:
             self.disks[admitted.member] = admitted.disk
             self._machine.admit(admitted.member)
 
     def snapshot(self) -> Iterator[bytes]:
         """Return the whole state in parts. Equal states give equal bytes."""
-        header = _Header(self.digest, sorted(self.disks.items()))
+        header = _Header(self.digest, sorted(self.disks.items()), self.configuration)
         self._snapshot_bytes = self._machine.size_bytes
         return chain([_encode(header)], self._machine.snapshot())
 
     def restore(self, parts: Iterator[bytes]) -> None:
         """Replace the whole state."""
         header = _decode(next(parts))
-        self.digest, self.disks = header.digest, dict(header.disks)
+        self.digest, self.disks, self.configuration = header.digest, dict(header.disks), header.configuration
         self._machine.restore(parts)
         self._snapshot_bytes = self._machine.size_bytes
+
+
+def configuration_in(parts: Iterator[bytes]) -> Configuration | None:
+    """Return the configuration of a snapshot."""
+    return _decode(next(parts)).configuration
 
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -1,4 +1,4 @@
-"""The core with the timers and the leadership transfer of etcd 3.5, for ``behaviour: upstream``.
+"""The core with the timers of etcd 3.5, for ``behaviour: upstream``.
 
 Votes, the log and the commit rule are those of `ha.raft.core`. Only *when* a member acts differs. The sources are
 ``raft.go`` of etcd-io/raft, and ``server.go`` and ``raft.go`` of etcdserver.
@@ -8,26 +8,23 @@ Votes, the log and the commit rule are those of `ha.raft.core`. Only *when* a me
   election timeout in ticks after it heard its leader (``inLease``).
 * *Lost ticks.* A member that is frozen, or waits for its disk, counts no ticks: one goroutine ticks and syncs. So it
   does not campaign or step down as soon as it continues.
-* *A closed connection* starts no election.
+* *A closed connection* starts no election, and neither does the removal of the leader.
 * *Check quorum* runs once per election timeout, and asks who responded since the last check (``MsgCheckQuorum``). A
   leader that is cut off therefore steps down after one to two election timeouts.
 * *At the start*, a member skips all but two ticks of an election timeout when it first reaches a peer. A single member
   skips all but one (``adjustTicks``).
-* *Leadership transfer* (thesis 3.10). A leader that stops drops new proposals, and chooses the follower that has been
-  connected longest. Once that one has the whole log, it campaigns without a pre-vote, and the others vote despite
-  their leader (``TransferLeadership``, ``MsgTimeoutNow``).
+* *A leader that stops* passes its leadership to the voter that has been connected longest (``TransferLeadership``).
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
-from msgspec.structs import replace
-
-from ha.raft.core import RaftCore, Timing
+from ha.raft.configuration import Origin
+from ha.raft.core import RaftCore
+from ha.raft.elections import Timing
 from ha.raft.journal import Journal
-from ha.raft.messages import RaftMessage, RequestVote, TimeoutNow
 from ha.raft.state import Machine
 from ha.world import Random
 
@@ -51,6 +48,7 @@ class TickingCore(RaftCore):
         clock: Callable[[], float],
         random: Random,
         timing: Timing,
+        origin: Origin | None = None,
     ) -> None:
         self._election_ticks = int(timing.election_s / timing.heartbeat_s + _ROUNDING_S)
         self._started_at = clock()
@@ -60,13 +58,10 @@ class TickingCore(RaftCore):
         """In the order in which they connected."""
         self._responded: set[str] = set()
         self._quorum_check_at = math.inf
-        self._successor: str | None = None
-        self._successor_was_told = False
-        self._takes_over_in: int | None = None
-        """The term whose leader told this member to campaign."""
-        self._ignores_lease = False
-        super().__init__(name, peers, journal=journal, machine=machine, clock=clock, random=random, timing=timing)
-        if not peers:
+        super().__init__(
+            name, peers, journal=journal, machine=machine, clock=clock, random=random, timing=timing, origin=origin
+        )
+        if not self._peers:
             self.set_election_deadline(self.now + self.draw_election_timeout())
             self._skip_ticks(self._election_ticks - 1)
 
@@ -107,11 +102,7 @@ class TickingCore(RaftCore):
         self.enter()
         if self.now >= self._quorum_check_at:
             self._check_quorum()
-        if self._takes_over_in == self.term:
-            self._take_over()
         super().tick()
-        if self._successor is not None:
-            self._tell_successor(self._successor)
 
     # -- peers ---------------------------------------------------------------------------------------------
 
@@ -125,11 +116,13 @@ class TickingCore(RaftCore):
     def peer_disconnected(self, peer: str) -> None:
         super().peer_disconnected(peer)
         self._connected.remove(peer)
-        if peer == self._successor:
-            self._successor = None
 
-    def peer_died(self, peer: str) -> None:
+    def _on_leader_gone(self) -> None:
         """Do nothing: only the election timeout replaces a leader."""
+
+    def longest_connected(self) -> str | None:
+        """Return the voter to which a leader that stops passes its leadership."""
+        return next((peer for peer in self._connected if peer in self._peers and self.match_index(peer)), None)
 
     # -- check quorum --------------------------------------------------------------------------------------
 
@@ -137,6 +130,13 @@ class TickingCore(RaftCore):
         super().on_elected()
         self._responded.clear()
         self._quorum_check_at = self._after_ticks(self._election_ticks) if self._peers else math.inf
+
+    def set_servers(self, voters: Collection[str], followers: Collection[str]) -> None:
+        """Give a new voter a whole election timeout to respond."""
+        has_new_voter = not {self.name, *self._peers}.issuperset(voters)
+        super().set_servers(voters, followers)
+        if has_new_voter and self.is_leader:
+            self._quorum_check_at = self._after_ticks(self._election_ticks)
 
     def record_match(self, peer: str, match_index: int) -> None:
         super().record_match(peer, match_index)
@@ -147,44 +147,3 @@ class TickingCore(RaftCore):
             self.step_down()
         self._responded.clear()
         self._quorum_check_at = self._after_ticks(self._election_ticks) if self.is_leader else math.inf
-
-    # -- leadership transfer -------------------------------------------------------------------------------
-
-    def transfer_leadership(self) -> None:
-        """Begin to pass the leadership on, if this member leads and a voter is connected."""
-        if self.is_leader:
-            self._successor = next((peer for peer in self._connected if self.match_index(peer)), None)
-
-    @property
-    def is_transferring(self) -> bool:
-        """Whether a successor is chosen and connected, and no other member is known to lead yet."""
-        return self._successor is not None and self.leader in (self.name, None)
-
-    def propose(self, command: bytes) -> None:
-        if self._successor is None:
-            super().propose(command)
-
-    def _tell_successor(self, successor: str) -> None:
-        if self.is_leader and not self._successor_was_told and self.match_index(successor) == self.journal.last_index:
-            self._successor_was_told = True
-            self.messages.append((successor, TimeoutNow(self.term)))
-
-    def step(self, peer: str, message: RaftMessage) -> None:
-        if type(message) is TimeoutNow:
-            self._takes_over_in = None if self.is_learner else message.term
-            return
-        self._ignores_lease = type(message) is RequestVote and message.is_transfer
-        super().step(peer, message)
-
-    def _is_sticky(self) -> bool:
-        return not self._ignores_lease and super()._is_sticky()
-
-    def _take_over(self) -> None:
-        """Campaign now, as if all members had granted a pre-vote."""
-        self._pre_voters = set(self._peers)
-        self.set_election_deadline(-math.inf)
-        self.run_tick()
-        self.messages_after_sync[:] = [
-            (peer, replace(message, is_transfer=True) if type(message) is RequestVote else message)
-            for peer, message in self.messages_after_sync
-        ]

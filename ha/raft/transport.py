@@ -15,7 +15,8 @@ each direction has its own connection, queue and failures.
   it closes the connection and dials again. TCP alone would notice after minutes, and after a partition it would wait
   for its own back-off. An acceptor that receives nothing for `dead_s` closes the connection as well.
 * **Reconnecting** backs off. But a peer that dials us is alive, so we dial it at once.
-* **Authenticated** on both sides: see `ha.raft.frames`.
+* **Authenticated** on both sides: see `ha.raft.handshake`.
+* **Peers come and go** (`set_peers`). A *guest* is a peer that dialled us before our configuration had it.
 
 Rejected: one connection for both directions (when both sides dial at once, one connection must lose, and it may already
 carry messages); dropping single messages when a queue is full (the core assumes that a connection has no gaps).
@@ -23,17 +24,16 @@ carry messages); dropping single messages when a queue is full (the core assumes
 
 from __future__ import annotations
 
-import hmac
 from collections.abc import Mapping
 from enum import Enum
 from functools import partial
 from math import inf
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 import trio
 
+from ha.raft.configuration import Configuration, Origin
 from ha.raft.frames import (
-    MAX_FRAME_BYTES,
     Challenge,
     FrameDecoder,
     Hello,
@@ -41,10 +41,11 @@ from ha.raft.frames import (
     Pong,
     Proof,
     ProtocolError,
+    Refusal,
     Welcome,
     encode_frame,
-    prove,
 )
+from ha.raft.handshake import Handshake
 from ha.raft.interface import PeerStatistics
 from ha.raft.messages import Message
 from ha.world import Address, Credentials, Host, Stream
@@ -52,11 +53,9 @@ from ha.world.blocking import call_if_blocked
 
 MAX_QUEUE_BYTES = 16 << 20
 DIRECT_BYTES = 32 << 10
-NONCE_BYTES = 16
 FIRST_BACKOFF_S = 0.01
-_F = TypeVar("_F")
 _PING, _PONG = encode_frame(Ping()), encode_frame(Pong())
-_CONTROL = (Hello, Challenge, Proof, Welcome, Ping, Pong)
+_CONTROL = (Hello, Challenge, Proof, Welcome, Refusal, Ping, Pong)
 _CONNECTION_ENDED = (OSError, trio.BrokenResourceError, trio.ClosedResourceError)
 
 
@@ -99,11 +98,29 @@ class PeerTiming(NamedTuple):
     """How long `PeerTransport.flush` may wait for one peer."""
 
 
+def peer_timing(heartbeat_s: float, election_s: float, *, is_hardened: bool) -> PeerTiming:
+    """Return the periods of the connections. They shrink with a short election timeout, down to a floor."""
+    if is_hardened:
+        dial_s, dead_s, backoff_s = election_s, 3 * election_s, election_s / 2
+    else:  # rafthttp: peerDialTimeout, ConnReadTimeout, DialRetryFrequency
+        second = min(1.0, election_s)
+        dial_s, dead_s, backoff_s = second + election_s, 5 * second, second / 10
+    dead_s = max(1.0, dead_s)
+    return PeerTiming(
+        dial_s=max(0.25, dial_s), ping_s=dead_s / 3, dead_s=dead_s, backoff_s=max(0.1, backoff_s), flush_s=heartbeat_s
+    )
+
+
 class _Sender:
     """The connection on which messages to one peer are sent. One task at a time writes: `flush` or the writer task."""
 
     def __init__(self, peer: str, address: Address) -> None:
         self.peer, self.address = peer, address
+        self.is_guest = False
+        self.statistics = PeerStatistics()
+        self.lifetime = trio.CancelScope()
+        """Cancelled when the peer is dropped."""
+        self.opened_s = 0.0
         self.peer_dialled = trio.Event()
         """Set when the peer dials us."""
         self.stream: Stream | None = None
@@ -117,7 +134,7 @@ class _Sender:
 
     def open(self, stream: Stream) -> None:
         self.close()
-        self.stream = stream
+        self.stream, self.opened_s = stream, trio.current_time()
         self.scope = trio.CancelScope()
         self.is_writing = False
         self.has_work = trio.Event()
@@ -160,12 +177,39 @@ class PeerTransport:
         handler: Handler,
         tls: Credentials | None = None,
     ) -> None:
-        self._host, self._name, self._port, self._token = host, name, port, token
+        self._host, self._port = host, port
+        self.handshake = Handshake(Origin(name, Configuration.of(peers)), token, host.random)
         self._timing, self._handler, self._tls = timing, handler, tls
-        self._senders = {peer: _Sender(peer, address) for peer, address in sorted(peers.items()) if peer != name}
-        self.statistics = {peer: PeerStatistics() for peer in self._senders}
+        self._nursery: trio.Nursery | None = None
+        self._senders: dict[str, _Sender] = {}
+        self.statistics: dict[str, PeerStatistics] = {}
         self._accepted: dict[str, trio.CancelScope] = {}
         self._last_sent: tuple[Message | None, bytes] = (None, b"")
+        self.set_peers(self.handshake.origin, peers)
+
+    def set_peers(self, origin: Origin, peers: Mapping[str, Address]) -> None:
+        """Stay connected with these servers, and with the guests that were not removed."""
+        self.handshake.origin = origin
+        for peer, sender in list(self._senders.items()):
+            sender.is_guest = sender.is_guest and peer not in peers and peer not in origin.configuration.removed
+            if not sender.is_guest and (peer == origin.name or peers.get(peer) != sender.address):
+                self._drop(sender)
+        for peer, address in sorted(peers.items()):
+            if peer != origin.name and peer not in self._senders:
+                self._add(peer, address)
+
+    def _add(self, peer: str, address: Address) -> _Sender:
+        sender = self._senders[peer] = _Sender(peer, address)
+        self.statistics[peer] = sender.statistics
+        if self._nursery is not None:
+            self._nursery.start_soon(self._keep_connected, sender)
+        return sender
+
+    def _drop(self, sender: _Sender) -> None:
+        del self._senders[sender.peer], self.statistics[sender.peer]
+        sender.lifetime.cancel()
+        if (epoch := self._accepted.get(sender.peer)) is not None:
+            epoch.cancel()
 
     @property
     def connected(self) -> int:
@@ -173,12 +217,16 @@ class PeerTransport:
         return sum(sender.stream is not None for sender in self._senders.values())
 
     def is_connected(self, peer: str) -> bool:
-        return self._senders[peer].stream is not None
+        return peer in self._senders and self._senders[peer].stream is not None
+
+    def connected_s(self, peer: str) -> float | None:
+        """Return the age of the connection to a peer, or None."""
+        return trio.current_time() - self._senders[peer].opened_s if self.is_connected(peer) else None
 
     def send(self, peer: str, message: Message) -> None:
         """Queue a message for the next `flush`. Drop it if the peer is not connected."""
-        sender = self._senders[peer]
-        if sender.stream is None:
+        sender = self._senders.get(peer)
+        if sender is None or sender.stream is None:
             return
         if self._last_sent[0] is not message:
             self._last_sent = (message, encode_frame(message))
@@ -187,7 +235,7 @@ class PeerTransport:
 
     async def flush(self) -> None:
         """Send all queued messages: small queues directly, large ones through the writer task."""
-        for sender in self._senders.values():
+        for sender in tuple(self._senders.values()):  # a guest may arrive in the meantime
             if sender.queue and not sender.is_writing:
                 if sender.queued_bytes <= DIRECT_BYTES:
                     await self._write_now(sender)
@@ -211,7 +259,7 @@ class PeerTransport:
     async def _write(self, sender: _Sender, stream: Stream) -> None:
         """Write the queue. Ignore errors: the task that reads from the connection sees why it ended."""
         data = sender.take()
-        self.statistics[sender.peer].sent_bytes += len(data)
+        sender.statistics.sent_bytes += len(data)
         try:
             await stream.send_all(data)
         except _CONNECTION_ENDED:
@@ -225,6 +273,7 @@ class PeerTransport:
         """Listen and stay connected until cancelled. Started once it listens. Raises OSError if it cannot."""
         listener = await self._host.net.listen(self._port, tls=self._tls)
         async with trio.open_nursery() as nursery:
+            self._nursery = nursery
             for sender in self._senders.values():
                 nursery.start_soon(self._keep_connected, sender)
             nursery.start_soon(partial(trio.serve_listeners, self._accept, [listener]))
@@ -232,15 +281,30 @@ class PeerTransport:
 
     # -- outgoing ----------------------------------------------------------------------------------------
 
+    async def ask_origin(self, address: Address) -> Origin | None:
+        """Return the origin of the member at an address. None: it did not respond."""
+        stream: Stream | None = None
+        try:
+            with trio.move_on_after(self._timing.dead_s):
+                stream = await self._host.net.dial(address, tls=self._tls)
+                return (await self.handshake.greet(stream, "")).origin
+        except (ProtocolError, *_CONNECTION_ENDED) as error:
+            self._host.log("failed to get cluster response", address=str(address), error=str(error))
+        finally:
+            if stream is not None:
+                await trio.aclose_forcefully(stream)
+        return None
+
     async def _keep_connected(self, sender: _Sender) -> None:
         backoff = FIRST_BACKOFF_S
-        while True:
-            sender.peer_dialled = trio.Event()
-            if await self._connect(sender):
-                backoff = FIRST_BACKOFF_S
-            with trio.move_on_after(backoff):
-                await sender.peer_dialled.wait()
-            backoff = min(2 * backoff, self._timing.backoff_s)
+        with sender.lifetime:
+            while True:
+                sender.peer_dialled = trio.Event()
+                if await self._connect(sender):
+                    backoff = FIRST_BACKOFF_S
+                with trio.move_on_after(backoff):
+                    await sender.peer_dialled.wait()
+                backoff = min(2 * backoff, self._timing.backoff_s)
 
     async def _connect(self, sender: _Sender) -> bool:
         """Dial, authenticate, and send until the connection ends. Return whether messages could be sent."""
@@ -248,7 +312,7 @@ class PeerTransport:
         try:
             with trio.move_on_after(self._timing.dial_s) as limit:
                 stream = await self._host.net.dial(sender.address, tls=self._tls)
-                await self._authenticate(stream, sender.peer)
+                await self.handshake.dial(stream, sender.peer)
             if limit.cancelled_caught:
                 return False
             assert stream is not None
@@ -263,16 +327,6 @@ class PeerTransport:
             if stream is not None:
                 await trio.aclose_forcefully(stream)
         return False
-
-    async def _authenticate(self, stream: Stream, peer: str) -> None:
-        hello = Hello(self._name, peer, self._host.random.randbytes(NONCE_BYTES))
-        decoder = FrameDecoder()
-        await stream.send_all(encode_frame(hello))
-        challenge = await _expect(Challenge, stream, decoder)
-        if not hmac.compare_digest(challenge.proof, prove(self._token, "acceptor", hello, challenge.nonce)):
-            raise ProtocolError(f"{peer} has a wrong cluster token")
-        await stream.send_all(encode_frame(Proof(prove(self._token, "dialler", hello, challenge.nonce))))
-        await _expect(Welcome, stream, decoder)
 
     async def _send_until_closed(self, sender: _Sender, stream: Stream) -> None:
         sender.open(stream)
@@ -316,7 +370,7 @@ class PeerTransport:
                 except _CONNECTION_ENDED:
                     return True
                 if sender.pinged_s is not None:
-                    self.statistics[sender.peer].round_trips_s.observe(trio.current_time() - sender.pinged_s)
+                    sender.statistics.round_trips_s.observe(trio.current_time() - sender.pinged_s)
                     sender.pinged_s = None
             if limit.cancelled_caught:
                 return False
@@ -328,8 +382,9 @@ class PeerTransport:
             decoder = FrameDecoder()
             # The first TLS handshake of a peer may outlast its attempt to dial. It makes the next attempt faster.
             with trio.fail_after(self._timing.dial_s if self._tls is None else self._timing.dead_s):
-                peer = await self._authenticate_dialler(stream, decoder)
-            await self._receive(peer, stream, decoder)
+                hello = await self.handshake.accept(stream, decoder, self._senders)
+            if hello is not None and (sender := self._sender_for(hello)) is not None:
+                await self._receive(sender, stream, decoder)
         except ProtocolError as error:
             self._host.log("rejected connection", error=str(error))
         except (*_CONNECTION_ENDED, trio.TooSlowError):
@@ -337,31 +392,26 @@ class PeerTransport:
         finally:
             await trio.aclose_forcefully(stream)
 
-    async def _authenticate_dialler(self, stream: Stream, decoder: FrameDecoder) -> str:
-        hello = await _expect(Hello, stream, decoder)
-        if hello.acceptor != self._name or hello.dialler not in self._senders:
-            raise ProtocolError(f"unexpected handshake from {hello.dialler!r} to {hello.acceptor!r}")
-        nonce = self._host.random.randbytes(NONCE_BYTES)
-        await stream.send_all(encode_frame(Challenge(nonce, prove(self._token, "acceptor", hello, nonce))))
-        proof = await _expect(Proof, stream, decoder)
-        if not hmac.compare_digest(proof.proof, prove(self._token, "dialler", hello, nonce)):
-            raise ProtocolError(f"{hello.dialler} has a wrong cluster token")
-        await stream.send_all(encode_frame(Welcome()))
-        decoder.max_bytes = MAX_FRAME_BYTES
-        return hello.dialler
+    def _sender_for(self, hello: Hello) -> _Sender | None:
+        """Return None if the peer was dropped during the handshake."""
+        peer = hello.dialler
+        if peer not in self._senders and hello.address and peer not in self.handshake.origin.configuration.removed:
+            self._add(peer, Address.parse(hello.address)).is_guest = True
+        return self._senders.get(peer)
 
-    async def _receive(self, peer: str, stream: Stream, decoder: FrameDecoder) -> None:
+    async def _receive(self, sender: _Sender, stream: Stream, decoder: FrameDecoder) -> None:
         """Deliver messages until the connection ends or a new one from this peer supersedes it."""
+        peer = sender.peer
         older = self._accepted.get(peer)
         if older is not None:
             older.cancel()
-        self._senders[peer].peer_dialled.set()
+        sender.peer_dialled.set()
         self._handler.on_event(peer, PeerEvent.ACCEPTED)
         died = False
         with trio.CancelScope() as epoch:
             self._accepted[peer] = epoch
             try:
-                await self._read(peer, stream, decoder, epoch)
+                await self._read(sender, stream, decoder, epoch)
             except _CONNECTION_ENDED:
                 died = True
             finally:
@@ -371,13 +421,13 @@ class PeerTransport:
         if died and is_latest:
             self._handler.on_event(peer, PeerEvent.DIED)
 
-    async def _read(self, peer: str, stream: Stream, decoder: FrameDecoder, epoch: trio.CancelScope) -> None:
+    async def _read(self, sender: _Sender, stream: Stream, decoder: FrameDecoder, epoch: trio.CancelScope) -> None:
         """Return if the peer is silent for too long. Raises BrokenResourceError if it closed the connection."""
         with trio.move_on_after(self._timing.dead_s) as silence:
             while data := await stream.receive_some():
-                self.statistics[peer].received_bytes += len(data)
+                sender.statistics.received_bytes += len(data)
                 decoder.feed(data)
-                if self._deliver(peer, decoder, epoch):
+                if self._deliver(sender.peer, decoder, epoch):
                     await stream.send_all(_PONG)
                     silence.deadline = trio.current_time() + self._timing.dead_s
                 if not self._handler.has_room():
@@ -397,15 +447,3 @@ class PeerTransport:
             else:
                 raise ProtocolError(f"{type(frame).__name__} from {peer} after the handshake")
         return pinged
-
-
-async def _expect(kind: type[_F], stream: Stream, decoder: FrameDecoder) -> _F:
-    """Return the next frame of a handshake. Raises ProtocolError if it has another type, or if the connection ends."""
-    while (frame := decoder.next_frame()) is None:
-        data = await stream.receive_some()
-        if not data:
-            raise ProtocolError("the connection ended during the handshake")
-        decoder.feed(data)
-    if not isinstance(frame, kind):
-        raise ProtocolError(f"expected {kind.__name__}, received {type(frame).__name__}")
-    return frame

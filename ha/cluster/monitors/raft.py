@@ -60,7 +60,7 @@ class RaftMonitor(Monitor):
         return [
             after(Replica, "_take_turn", self._check_turn),
             before(Replica, "_send_all", self._check_messages),
-            after(RaftCore, "step", self._note_message),  # a snapshot may admit a learner, which responds as a voter
+            after(RaftCore, "step", self._note_message),  # a snapshot may admit a newcomer, which responds as a voter
             before(Journal, "truncate", self._note_truncation),
             around(Journal, "sync", self._check_sync),
             around(Replica, "read_barrier", self._check_read),
@@ -127,7 +127,7 @@ class RaftMonitor(Monitor):
                 synced = self._synced[node]
                 if synced.term <= message.term and (synced.term, synced.vote) != (message.term, peer):
                     self._report(
-                        f"{node} voted for {peer} in term {message.term} before syncing the vote, or as a learner"
+                        f"{node} voted for {peer} in term {message.term} before syncing the vote, or as a newcomer"
                     )
             elif type(message) is SnapshotChunk and message.offset == 0:
                 self._note("snapshot in flight", peer)
@@ -153,7 +153,7 @@ class RaftMonitor(Monitor):
                     recovered._replay(record)
         except JournalCorruptError as error:
             self._report(f"{node} wrote a journal that it could not recover: {error}")
-        for part in ("entries", "term", "vote", "incarnation", "is_learner"):
+        for part in ("entries", "term", "vote", "incarnation", "is_newcomer"):
             if getattr(recovered, part) != getattr(journal, part):
                 self._report(f"the journal of {node} differs between memory and disk: {part}")
 
@@ -163,7 +163,7 @@ class RaftMonitor(Monitor):
 
     def _check_synced(self, node: str, journal: Journal) -> None:
         """A voter never forgets its term, its vote or a committed entry, not even in a restart."""
-        if journal.is_learner:
+        if journal.is_newcomer:
             if self._synced.pop(node, None) is not None:
                 self._note("disk replaced", node)
             return
@@ -183,7 +183,7 @@ class RaftMonitor(Monitor):
     # ---- reads
 
     def _note_message(self, node: str, core: RaftCore, _peer: str, message: Message) -> None:
-        if type(message) in (Append, Heartbeat, SnapshotChunk) and not core.is_learner:
+        if type(message) in (Append, Heartbeat, SnapshotChunk) and not core.is_newcomer:
             self._heard_leader_s[node] = trio.current_time()
 
     async def _check_read(self, call: Call[T], *_: object) -> T:
@@ -246,7 +246,7 @@ class QuorumMonitor(Monitor):
                 index = max(index, response.match_index)
             elif isinstance(response, SnapshotReceived):
                 index = max(index, response.index)
-            sequence, index = (0, 0) if response.learner_disk else (max(sequence, response.sequence), index)
+            sequence, index = (0, 0) if response.newcomer_disk else (max(sequence, response.sequence), index)
             self._acknowledged[core.term, peer] = _Acknowledged(sequence, index)
         if core.match_index(peer) > index:
             self._report(f"{core.name} counts entries that {peer} has not acknowledged as a voter in term {core.term}")

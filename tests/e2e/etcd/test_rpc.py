@@ -134,6 +134,6 @@ async def test_watches_receive_the_same_events(both: tuple[GrpcClient, GrpcClien
 
 
 async def test_errors_of_unsupported_requests_name_the_reason(both: tuple[GrpcClient, GrpcClient]) -> None:
-    with pytest.raises(StatusError, match="members cannot be added") as error:
-        await both[0].request("/etcdserverpb.Cluster/MemberAdd", b"")
+    with pytest.raises(StatusError, match="the version cannot be changed") as error:
+        await both[0].request("/etcdserverpb.Maintenance/Downgrade", b"")
     assert error.value.code == 12

@@ -17,7 +17,8 @@ from pysyncobj.node import Node
 from pysyncobj.transport import Transport
 
 from ha.raft import adapter, messages
-from ha.raft.core import RaftCore, Timing
+from ha.raft.core import RaftCore
+from ha.raft.elections import Timing
 from ha.raft.journal import Journal
 from tests.unit.raft.cluster import ListMachine
 
@@ -163,10 +164,10 @@ class Schedule:
         raise AssertionError(f"{name} was not elected")
 
     def lose_disk(self, name: str, disk: int = 7) -> OurMember:
-        """Restart a member with an empty disk: as a learner."""
+        """Restart a member with an empty disk: as a newcomer."""
         self.crash(name)
         journal = Journal()
-        journal.disk_id, journal.is_learner = disk, True
+        journal.disk_id, journal.is_newcomer = disk, True
         return self.start(name, journal=journal)
 
 

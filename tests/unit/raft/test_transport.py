@@ -244,7 +244,8 @@ async def dial(host: FakeHost, address: Address, *, token: str = "t", name: str 
     challenge = await next_frame(stream, decoder)
     assert isinstance(challenge, Challenge)
     await stream.send_all(encode_frame(Proof(prove(token, "dialler", hello, challenge.nonce))))
-    assert isinstance(await next_frame(stream, decoder), Welcome)
+    while not isinstance(await next_frame(stream, decoder), Welcome):
+        pass  # after a refusal, the connection ends
     return stream
 
 

@@ -1,4 +1,4 @@
-"""Members with an empty disk: what learners may not do, and how they become members."""
+"""Members with an empty disk: what newcomers may not do, and how they become members."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from tests.unit.raft.schedules import STEP_S, Schedule, kind, led_by, numbered
 PATH = "raft/journal"
 
 
-# -- what a learner may not do; see also `tests/conformance/test_raft.py` ----------------------------------
+# -- what a newcomer may not do; see also `tests/conformance/test_raft.py` ----------------------------------
 
 
-def test_a_learner_does_not_campaign_or_grant_pre_votes() -> None:
+def test_a_newcomer_does_not_campaign_or_grant_pre_votes() -> None:
     schedule = led_by("A", "ABC")
     schedule.lose_disk("B")
     schedule.crash("A")
@@ -34,7 +34,7 @@ def test_a_learner_does_not_campaign_or_grant_pre_votes() -> None:
     assert {kind(message) for *_, message in schedule.take("B")} <= {"who_are_you", "i_am"}
 
 
-def test_a_learner_does_not_count_for_the_quorum_check_or_reads() -> None:
+def test_a_newcomer_does_not_count_for_the_quorum_check_or_reads() -> None:
     schedule = led_by("A", "ABC")
     schedule.crash("C")
     schedule.lose_disk("B")
@@ -66,28 +66,28 @@ def test_acknowledgements_of_a_lost_disk_do_not_count() -> None:
     assert old
 
 
-# -- how a learner becomes a member -----------------------------------------------------------------------
+# -- how a newcomer becomes a member -----------------------------------------------------------------------
 
 
-def test_a_learner_becomes_a_member_once_its_admission_is_committed() -> None:
+def test_a_newcomer_becomes_a_member_once_its_admission_is_committed() -> None:
     schedule = led_by("A", "ABC")
     schedule.propose("A", b"x")
     schedule.settle("ABC")
-    learner = schedule.lose_disk("B")
+    newcomer = schedule.lose_disk("B")
     schedule.settle("AB", rounds=4)
-    assert learner.core.is_learner
+    assert newcomer.core.is_newcomer
     schedule.settle("ABC")
-    assert not learner.core.is_learner
-    assert learner.commands == [b"x"]
+    assert not newcomer.core.is_newcomer
+    assert newcomer.commands == [b"x"]
 
 
 def test_a_new_member_does_not_vote_in_the_current_term() -> None:
     """It may have voted in this term on its old disk."""
     schedule = led_by("A", "ABC")
-    learner = schedule.lose_disk("B")
+    newcomer = schedule.lose_disk("B")
     schedule.settle("ABC")
-    assert not learner.core.is_learner
-    term = learner.term()
+    assert not newcomer.core.is_newcomer
+    term = newcomer.term()
     schedule.crash("A")
     schedule.now += 10
     schedule.deliver([("C", "B", RequestVote(term, 1 << 40, 1 << 40))])
@@ -97,48 +97,48 @@ def test_a_new_member_does_not_vote_in_the_current_term() -> None:
     assert schedule.members["C"].term() > term
 
 
-def test_a_snapshot_can_admit_a_learner() -> None:
+def test_a_snapshot_can_admit_a_newcomer() -> None:
     schedule = led_by("A", "ABC")
     schedule.propose("A", *numbered("x", 20))
     schedule.settle("ABC")
-    learner = schedule.lose_disk("B")
+    newcomer = schedule.lose_disk("B")
     schedule.flush("A")
     schedule.exchange("A", "B")
     schedule.settle("AC")
     schedule.members["A"].compact()
     schedule.take("A", "B")
     schedule.settle("ABC")
-    assert learner.journal.snapshot is not None
-    assert not learner.core.is_learner
-    assert len(learner.commands) == 20
+    assert newcomer.journal.snapshot is not None
+    assert not newcomer.core.is_newcomer
+    assert len(newcomer.commands) == 20
 
 
 def test_the_admission_of_an_older_disk_has_no_effect() -> None:
     schedule = led_by("A", "ABC")
     schedule.lose_disk("B", disk=7)
     schedule.settle("AB", rounds=3)
-    learner = schedule.lose_disk("B", disk=8)
+    newcomer = schedule.lose_disk("B", disk=8)
     while schedule.members["A"].core.state.disks.get("B") != 7:
         schedule.settle("AC", rounds=1)
     schedule.deliver(schedule.take("A", "B"))
-    assert learner.core.is_learner
+    assert newcomer.core.is_newcomer
     schedule.settle("ABC")
-    assert not learner.core.is_learner
+    assert not newcomer.core.is_newcomer
     assert schedule.members["C"].core.state.disks == {"B": 8}
 
 
 def test_a_candidate_cannot_win_with_a_vote_of_a_lost_disk() -> None:
-    """With five members, a majority need not know of this vote (`ha.raft.membership`, the last rejected design)."""
+    """With five members, a majority need not know of this vote (`ha.raft.admission`, the last rejected design)."""
     schedule = led_by("A", "ABCDE")
     term = schedule.members["A"].term()
     requests = campaign_unheard(schedule, "E", "BCD")
     schedule.deliver([item for item in requests if item[1] == "B"])
     schedule.deliver(schedule.take("B", "E", "vote"))
-    learner = schedule.lose_disk("B")
+    newcomer = schedule.lose_disk("B")
     schedule.take("E")
     schedule.settle("ABCD")
-    assert not learner.core.is_learner, "three others hold the admission"
-    assert learner.term() == term
+    assert not newcomer.core.is_newcomer, "three others hold the admission"
+    assert newcomer.term() == term
     forget_leader(schedule, "CD")
     schedule.deliver([item for item in requests if item[1] in "CD"])
     schedule.deliver(schedule.take("CD", "E"))
@@ -159,8 +159,8 @@ def forget_leader(schedule: Schedule, names: str) -> None:
 
 
 def founding_with(replica) -> MembershipInfo:
-    """Return what a founder sends, after it has met this learner."""
-    return MembershipInfo(2, is_learner=False, founders={"c": replica._core.journal.disk_id}, round=0)
+    """Return what a founder sends, after it has met this newcomer."""
+    return MembershipInfo(2, is_newcomer=False, founders={"c": replica._core.journal.disk_id}, round=0)
 
 
 # -- whole replicas, with disks and a network --------------------------------------------------------------
@@ -238,7 +238,7 @@ async def test_a_founder_that_the_log_also_admitted_can_propose(autojump_clock) 
             await cluster.start("c")
 
 
-async def test_a_learner_sends_its_proposals_once_it_is_a_member(world) -> None:
+async def test_a_newcomer_sends_its_proposals_once_it_is_a_member(world) -> None:
     cluster = Cluster(world, "abc")
     await cluster.start("c")
     replica, sent = cluster.replicas["c"], []

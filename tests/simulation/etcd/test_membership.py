@@ -1,0 +1,228 @@
+"""Whole members change their membership through etcd's API, in virtual time."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import pytest
+import trio
+from msgspec.structs import replace
+
+from ha.etcd import errors
+from ha.etcd.api import GrpcStatus, Member
+from ha.etcd.client import EtcdClient
+from ha.etcd.cluster_api import HEALTH_ELECTIONS
+from ha.etcd.errors import EtcdError
+from ha.raft import JoinError
+from ha.world import Address
+from tests.fakes.world import FakeWorld
+from tests.simulation.etcd.cluster import client_of, configs, start_member
+
+pytestmark = pytest.mark.usefixtures("autojump_clock")
+both_behaviours = pytest.mark.parametrize("is_hardened", [True, False])
+
+
+class Operator:
+    """Runs members, and changes the membership as etcd's manual says."""
+
+    def __init__(self, world: FakeWorld, names: str, settings: dict[str, object]) -> None:
+        self.world, self._settings = world, settings
+        self.configs = configs(world, list(names), **settings)
+
+    def address(self, name: str) -> Address:
+        return Address(self.world.address(name), 2379)
+
+    def peer_url(self, name: str) -> str:
+        return f"http://{self.world.address(name)}:2380"
+
+    def at(self, names: str) -> EtcdClient:
+        return client_of(self.world, *map(self.address, names), timeout_s=10)
+
+    async def start(self, names: str, **changes: object) -> None:
+        for name in names:
+            await start_member(self.world, replace(self.configs[name], **changes))
+
+    async def join(self, name: str, names: str) -> None:
+        """Start a member that was added, and wait until it has published its name."""
+        self.configs[name] = configs(self.world, list(names), initial_cluster_state="existing", **self._settings)[name]
+        await self.start(name)
+        with trio.fail_after(20):
+            while name not in await self.members(names[0]):
+                await trio.sleep(0.1)
+
+    async def members(self, at: str) -> dict[str, Member]:
+        return {member.name: member for member in await self.at(at).member_list()}
+
+    async def leader(self, at: str) -> str:
+        await self.at(at).range(b"k")
+        leader = (await self.at(at).status(self.address(at))).leader
+        return next(name for name, member in (await self.members(at)).items() if member.id == leader)
+
+    async def keys(self, at: str) -> list[bytes]:
+        return [kv.key for kv in (await self.at(at).range(b"\0", b"\0")).kvs]
+
+    async def wait_healthy(self) -> None:
+        await trio.sleep(HEALTH_ELECTIONS + 1)
+
+    async def wait_exit(self, name: str) -> None:
+        with trio.fail_after(5):
+            while await self._is_serving(name):
+                await trio.sleep(0.1)
+
+    async def _is_serving(self, name: str) -> bool:
+        try:
+            await self.at(name).status(self.address(name))
+        except EtcdError:
+            return False
+        return True
+
+
+@asynccontextmanager
+async def operated(names: str = "abc", **settings: object) -> AsyncIterator[Operator]:
+    async with FakeWorld(seed=1) as world:
+        operator = Operator(world, names, settings)
+        await operator.start(names)
+        await operator.wait_healthy()
+        await operator.at(names).put(b"first", b"")
+        yield operator
+
+
+async def assert_refused(call: object, status: GrpcStatus) -> None:
+    with pytest.raises(EtcdError) as refusal:
+        await call
+    assert (refusal.value.code, refusal.value.message, refusal.value.definite) == (status.code, status.message, True)
+
+
+@both_behaviours
+async def test_a_dead_member_is_removed_before_its_replacement_is_added(*, is_hardened: bool) -> None:
+    async with operated(is_hardened=is_hardened, snapshot_every=4) as cluster:
+        old = (await cluster.members("a"))["c"]
+        await cluster.world.kill("c")
+        await cluster.leader("a")
+        await assert_refused(cluster.at("a").member_add(cluster.peer_url("d")), errors.UNHEALTHY)
+        assert [member.name for member in await cluster.at("a").member_remove(old.id)] == ["a", "b"]
+        await assert_refused(cluster.at("a").member_remove(old.id), errors.MEMBER_NOT_FOUND)
+        await assert_refused(cluster.at("a").member_add(cluster.peer_url("b")), errors.PEER_URL_EXISTS)
+        await cluster.start("c")
+        await cluster.wait_exit("c")
+
+        new = (await cluster.at("b").member_add(cluster.peer_url("c"))).member
+        assert (new.name, new.id == old.id) == ("", False)
+        await assert_refused(cluster.at("b").member_add(cluster.peer_url("d")), errors.NOT_ENOUGH_STARTED)
+        await cluster.world.wipe("c")
+        await cluster.join("c", "abc")
+        statuses = [await cluster.at(name).status(cluster.address(name)) for name in "ac"]
+        assert (statuses[1].member_id, statuses[1].header.cluster_id) == (new.id, statuses[0].header.cluster_id)
+        await cluster.world.kill("a")
+        assert await cluster.keys("c") == [b"first"]
+
+
+@both_behaviours
+async def test_a_learner_serves_little_until_it_is_promoted(*, is_hardened: bool) -> None:
+    async with operated("a", is_hardened=is_hardened) as cluster:
+        client = cluster.at("a")
+        learner = (await client.member_add(cluster.peer_url("b"), is_learner=True)).member
+        await assert_refused(client.member_add(cluster.peer_url("c"), is_learner=True), errors.TOO_MANY_LEARNERS)
+        await assert_refused(client.member_promote(learner.id), errors.LEARNER_NOT_READY)
+        await cluster.join("b", "ab")
+        await assert_refused(cluster.at("b").put(b"k", b""), errors.NOT_FOR_LEARNER)
+        await assert_refused(client.move_leader(cluster.address("a"), learner.id), errors.BAD_TRANSFEREE)
+        assert (await cluster.at("b").range(b"first", serializable=True)).count == 1
+        assert (await cluster.at("b").status(cluster.address("b"))).is_learner
+        assert not any(member.is_learner for member in await client.member_promote(learner.id))
+        await assert_refused(client.member_promote(learner.id), errors.NOT_A_LEARNER)
+        await client.move_leader(cluster.address("a"), learner.id)
+        await assert_refused(client.move_leader(cluster.address("a"), learner.id), errors.NOT_LEADER)
+        assert await cluster.leader("a") == "b"
+        assert await client.lease_keepalive((await client.lease_grant(60)).id) == 60
+
+
+@both_behaviours
+async def test_the_leader_removes_itself_and_exits(*, is_hardened: bool) -> None:
+    async with operated(is_hardened=is_hardened) as cluster:
+        leader = await cluster.leader("a")
+        others = "abc".replace(leader, "")
+        await cluster.at(leader).member_remove((await cluster.members("a"))[leader].id)
+        await cluster.wait_exit(leader)
+        assert await cluster.leader(others[0]) in others
+        assert sorted(await cluster.members(others[1])) == list(others)
+
+
+@both_behaviours
+async def test_one_survivor_is_forced_into_a_new_cluster_and_grows_again(*, is_hardened: bool) -> None:
+    async with operated(is_hardened=is_hardened) as cluster:
+        before = (await cluster.at("a").status(cluster.address("a"))).header
+        await cluster.keys("a")
+        for name in "abc":
+            await cluster.world.kill(name)
+        await cluster.start("a", force_new_cluster=True)
+        await cluster.at("a").put(b"second", b"")
+        after = (await cluster.at("a").status(cluster.address("a"))).header
+        assert (after.cluster_id, after.member_id) == (before.cluster_id, before.member_id)
+        await cluster.start("b")
+        await cluster.wait_exit("b")
+
+        await cluster.world.kill("a")
+        await cluster.start("a")
+        await cluster.at("a").member_add(cluster.peer_url("d"))
+        await trio.sleep(3)
+        assert not (await cluster.at("a").status(cluster.address("a"))).leader, "one of two is no majority"
+        await cluster.join("d", "ad")
+        assert await cluster.keys("d") == [b"first", b"second"]
+
+
+async def test_without_the_strict_check_a_member_too_many_costs_the_quorum() -> None:
+    async with operated(strict_reconfig_check=False) as cluster:
+        await cluster.world.kill("c")
+        await cluster.leader("a")
+        await cluster.at("a").member_add(cluster.peer_url("d"))
+        with pytest.raises(EtcdError):
+            await cluster.at("ab").put(b"unknown", b"")
+        await cluster.join("d", "abcd")
+        assert b"first" in await cluster.keys("d")
+
+
+@pytest.mark.parametrize("wiped", ["a", "d"])
+async def test_a_member_that_loses_its_disk_after_a_change_keeps_its_identity(wiped: str) -> None:
+    async with operated() as cluster:
+        await cluster.at("a").member_add(cluster.peer_url("d"))
+        await cluster.join("d", "abcd")
+        await cluster.at("b").member_remove((await cluster.members("b"))["c"].id)
+        await cluster.world.kill(wiped)
+        await cluster.world.wipe(wiped)
+        await start_member(cluster.world, configs(cluster.world, list("abd"))[wiped])
+        await cluster.wait_healthy()
+        status, expected = [await cluster.at(name).status(cluster.address(name)) for name in (wiped, "b")]
+        assert (status.member_id, status.is_learner) == ((await cluster.members("b"))[wiped].id, False)
+        assert status.header.cluster_id == expected.header.cluster_id
+        assert await cluster.keys(wiped) == [b"first"]
+
+
+async def test_a_member_moves_to_its_updated_peer_url() -> None:
+    async with operated() as cluster:
+        address = f"{cluster.world.address('c')}:2390"
+        await cluster.at("a").member_update((await cluster.members("a"))["c"].id, f"http://{address}")
+        await cluster.world.kill("c")
+        await cluster.start("c", members=cluster.configs["c"].members | {"c": address})
+        await cluster.world.kill("a")
+        assert await cluster.keys("c") == [b"first"]
+
+
+async def test_a_member_that_was_not_added_cannot_join() -> None:
+    async with operated() as cluster:
+        with pytest.RaisesGroup(pytest.RaisesExc(JoinError, match="add it first"), flatten_subgroups=True):
+            await cluster.join("d", "abcd")
+
+
+async def test_invalid_peer_urls_are_refused() -> None:
+    async with operated("a") as cluster:
+        ip = cluster.world.address("b")
+        for url in ("", ip, f"http://{ip}", f"ftp://{ip}:1", f"http://{ip}:1/path", f"http://{ip}:99999", "http://:1"):
+            await assert_refused(cluster.at("a").member_add(url), errors.BAD_MEMBER_URLS)
+
+
+async def test_the_stock_engine_refuses_changes() -> None:
+    async with operated("ab", engine="pysyncobj-stock") as cluster:
+        with pytest.raises(EtcdError, match="pysyncobj-stock cannot change its members"):
+            await cluster.at("a").member_add(cluster.peer_url("c"))
