@@ -26,7 +26,7 @@ import yaml
 from ha.bench.comparison import complete_rounds
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
-from ha.manual.comparison import MEASURED, RECORDED, REMEDIES, SIMULATED
+from ha.manual.comparison import MEASURED, RECORDED, REMEDIES, REPAIRS, SIMULATED
 from ha.report import benchmark, comparison
 from ha.spec.vocabulary import MutantName
 
@@ -35,6 +35,7 @@ RUNS: dict[str, dict[str, object]] = {
     MEASURED: {"programs": "real", "rounds": 3, "full_rounds": 3},
     SIMULATED: {"world": "sim", "timings": "upstream", "rounds": 3, "full_rounds": 3},
     REMEDIES: {"rounds": 3},
+    REPAIRS: {"programs": "real", "timings": "fast", "rounds": 1},
     "api": {},
     "bring-up": {"rounds": 3},
     "checker": {"rounds": 3},
@@ -48,7 +49,12 @@ RUNS: dict[str, dict[str, object]] = {
     "mutants": {"rounds": 1, "shrink": "5s", "mutants": sorted(get_args(MutantName))[::13]},
     "store-throughput": {},
 }
-SOURCES = {MEASURED: "stacked-or-external", SIMULATED: "stacked-or-external", REMEDIES: "frozen-member"}
+SOURCES = {
+    MEASURED: "stacked-or-external",
+    SIMULATED: "stacked-or-external",
+    REMEDIES: "frozen-member",
+    REPAIRS: "cost-of-repair",
+}
 """The benchmark of each comparison."""
 GROUPS = {"comparisons": list(RECORDED), "benchmarks": [name for name in RUNS if name not in RECORDED]}
 

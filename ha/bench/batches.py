@@ -21,7 +21,7 @@ from ha.experiment.failures import unwrapped_errors
 from ha.history.comparison import FailureRun, MachinePairs, UndisturbedRun
 from ha.history.result import Result, Run, Window
 from ha.spec import Experiment, Scenario, Topology, Workload
-from ha.spec.comparison import Comparison
+from ha.spec.comparison import Comparison, leaves_changes
 from ha.spec.system_file import default_workloads
 from ha.system import NoLeaderSeenError, NotReadyError, StartFailedError
 from ha.systems import system_of
@@ -89,20 +89,29 @@ def _real_batches(spec: Comparison) -> Iterator[Batch]:
     for i in range(spec.rounds):
         topologies, rounds = rotated(spec.shapes, i), range(i, i + 1)
         if i < spec.first_short_round:
-            undisturbed = [_undisturbed_scenario(spec, topology) for topology in topologies if i == 0]
+            undisturbed = [_undisturbed_scenario(spec, one) for one in topologies if i == 0 and spec.has_failures]
             yield from (Batch(rounds, [scenario]) for scenario in [*undisturbed, *_scenarios(spec, topologies)])
         else:
-            yield from (Batch(rounds, _scenarios(spec, [topology]), is_short=True) for topology in topologies)
+            yield from _short_batches(spec, topologies, rounds)
+
+
+def _short_batches(spec: Comparison, topologies: Sequence[Topology], rounds: range) -> Iterator[Batch]:
+    for topology in topologies:
+        if scenarios := [one for one in _scenarios(spec, [topology]) if not leaves_changes(one.experiment)]:
+            yield Batch(rounds, scenarios, is_short=True)
 
 
 def _simulated_batches(spec: Comparison) -> Iterator[Batch]:
     """There are no undisturbed runs, because virtual time has no throughput."""
-    by_topology = [_scenarios(spec, [topology]) for topology in spec.shapes]
+    groups: list[list[Scenario]] = []
+    for scenarios in (_scenarios(spec, [topology]) for topology in spec.shapes):
+        shared = [one for one in scenarios if not leaves_changes(one.experiment)]
+        groups += filter(None, [shared, *([one] for one in scenarios if one not in shared)])
     for i in range(spec.first_short_round):
-        yield from (Batch(range(i, i + 1), scenarios) for scenarios in by_topology)
+        yield from (Batch(range(i, i + 1), scenarios) for scenarios in groups)
     for i in range(spec.first_short_round, spec.rounds, _ROUNDS_PER_BOOT):
         rounds = range(i, min(i + _ROUNDS_PER_BOOT, spec.rounds))
-        yield from (Batch(rounds, scenarios, is_short=True) for scenarios in by_topology)
+        yield from _short_batches(spec, spec.shapes, rounds)
 
 
 def _scenarios(spec: Comparison, topologies: Sequence[Topology]) -> list[Scenario]:
@@ -169,7 +178,7 @@ def _run_short(batch: Batch, directory: Path) -> Figures:
 def _run_full(batch: Batch, directory: Path, repeat: str) -> Outcome:
     (scenario,) = batch.scenarios
     run, stalls = run_in_trio(_run_watched, scenario, batch.seed, directory, repeat)
-    if scenario.experiment.name == _UNDISTURBED and not scenario.experiment.faults:
+    if scenario.experiment.name == _UNDISTURBED and not (scenario.experiment.faults or scenario.experiment.steps):
         return Outcome(Figures(undisturbed=[_undisturbed(batch, run.result)]), run)
     return Outcome(Figures(runs=[outages.summarize(run, scenario, batch.rounds[0], stalls=stalls)]), run)
 
@@ -191,7 +200,12 @@ async def _run_watched(scenario: Scenario, seed: int, directory: Path, repeat: s
 
 
 def simulate(batch: Batch) -> Figures:
+    first = batch.scenarios[0]
     try:
+        if leaves_changes(first.experiment):  # its cluster has spare machines from the start
+            with unwrapped_errors():
+                run, _ = simulation.run_scenario(KUBERNETES, first, seed=batch.seed)
+            return Figures(runs=[outages.summarize(run, first, batch.rounds[0])])
         with unwrapped_errors(), closing(BranchingSimulator(KUBERNETES)) as simulator:
             if batch.is_short:
                 return Figures(runs=short_rounds.simulate(batch.scenarios, batch.rounds))

@@ -73,7 +73,7 @@ def compare(
         directory,
         Figures,
         identity={"comparison": spec, "code": environment.code_digest(), "machine": machine},
-        cases=[*([] if spec.of_systems else [_FIRST_STEP]), *(batch.name for batch in planned)],
+        cases=[*([_FIRST_STEP] if _has_first_step(spec) else []), *(batch.name for batch in planned)],
         rounds=1,  # the name of a batch contains its rounds
         jobs=jobs,
         listener=listener,
@@ -86,7 +86,7 @@ def compare(
         if spec.world == "real":
             time = f"about {_minutes(pending)} min{', divided among the workers' if cluster else ''}"
             listener.note(f"this takes {time}; after Ctrl-C, the same command continues")
-        _run_first_step(session, spec.shapes)
+        _run_first_step(session, spec)
         measure(session, pending)
     except KeyboardInterrupt:
         if not any(figures.runs or figures.undisturbed for figures in runners.finished(session)):
@@ -98,19 +98,21 @@ def compare(
     runs = [_relative_to(directory, run) for figures in found for run in figures.runs]
     if not interrupted:
         _check_results(spec.shapes, runs)
-    rows, topology = [_row(spec, failure) for failure in spec.failures], spec.shapes[0]
+    rows, topology = [_row(spec, one) for one in spec.failures if not spec.is_repair(one)], spec.shapes[0]
+    modelled = spec.shapes if _has_first_step(spec) else []
     return ComparisonResult(
         name=spec.name,
         question=spec.question,
         topologies=[_describe(topology, name) for topology, name in zip(spec.shapes, spec.topology_names, strict=True)],
         rows=rows,
+        repairs=[_row(spec, one) for one in spec.failures if spec.is_repair(one)],
         rounds=spec.rounds,
         runs=runs,
         undisturbed=[run for figures in found for run in figures.undisturbed],
         other_runs=[run for figures in found for run in figures.other_runs],
         differences=list(_differences(rows, runs, [topology.name for topology in spec.shapes])),
         pairs=[pairs for figures in found for pairs in figures.pairs],
-        reliability=[_reliability(one, group) for one in spec.shapes if not one.system for group in _GROUPS],
+        reliability=[_reliability(one, group) for one in modelled for group in _GROUPS],
         machine_down=_MACHINE_DOWN,
         repair_s=_REPAIR_S,
         world=spec.world,
@@ -151,9 +153,17 @@ def complete_rounds(result: ComparisonResult) -> ComparisonResult | None:
     """Return an interrupted result as a finished one with fewer rounds. None if no round is complete."""
     if not result.interrupted:
         return result
+    full = {run.round for run in result.runs if not run.is_short}
+    repairs = {
+        (name, one) for row in result.repairs for name, one in row.experiments.items() if name not in row.obstacles
+    }
     cells = {(name, one) for row in result.rows for name, one in row.experiments.items() if name not in row.obstacles}
     done = {(run.round, run.topology, run.experiment) for run in result.runs}
-    rounds = next(i for i in count() if any((i, *cell) not in done for cell in cells))
+    rounds = next(
+        i
+        for i in count()
+        if any((i, *cell) not in done for cell in cells | (repairs if i in full or not cells else set()))
+    )
     runs = [run for run in result.runs if run.round < rounds]
     differences = list(_differences(result.rows, runs, [topology.name for topology in result.topologies]))
     changed = msgspec.structs.replace(result, rounds=rounds, runs=runs, differences=differences, interrupted=False)
@@ -178,13 +188,18 @@ def _relative_to(directory: Path, run: FailureRun) -> FailureRun:
     return msgspec.structs.replace(run, directory=run.directory.removeprefix(f"../{directory.name}/"))
 
 
-def _run_first_step(session: Session[Figures], topologies: Sequence[Topology]) -> None:
-    if topologies[0].system is not None or session.figures(_FIRST_STEP):
+def _has_first_step(spec: Comparison) -> bool:
+    """Pairs of machines and yearly figures belong to failures of Kubernetes, not to Systems or repairs."""
+    return spec.has_failures and not spec.of_systems
+
+
+def _run_first_step(session: Session[Figures], spec: Comparison) -> None:
+    if not _has_first_step(spec) or session.figures(_FIRST_STEP):
         return
     session.listener.step(session.done, session.total, _FIRST_STEP)
     with process_pool(session.jobs) as pool:
         others = pool.map_async(_simulate_other, _OTHER_EXPERIMENTS)
-        pairs = machine_pairs.simulate(topologies, pool)
+        pairs = machine_pairs.simulate(spec.shapes, pool)
         session.record(0, _FIRST_STEP, Figures(pairs=pairs, other_runs=others.get()))
 
 
@@ -263,5 +278,5 @@ def _check_results(topologies: Sequence[Topology], runs: Sequence[FailureRun]) -
     """Raises CannotMeasureError if no run of a topology has a result."""
     for topology in topologies:
         own = [run for run in runs if run.topology == topology.name]
-        if not any(run.outages for run in own):
+        if not any(run.outages or run.repair or run.verdict == "fail" for run in own):
             raise CannotMeasureError(f"no run on {topology.name} has a result: {own[0].reason}")

@@ -24,8 +24,8 @@ from ha.check.degradation import degradation
 from ha.check.redundancy import redundant_at_s
 from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.experiment.settling import have_writes_recovered, last_bad_s
-from ha.history import LeaderClaim, MemberSample, Operation, PhaseEvent
-from ha.history.comparison import FailureRun, GroupOutage
+from ha.history import LeaderClaim, MemberSample, Operation, PhaseEvent, StepEvent
+from ha.history.comparison import FailureRun, GroupOutage, RepairCost
 from ha.history.result import Degradation, DegradedWindow, FaultRecord, Run, Window
 from ha.spec import Fault, Scenario, Topology
 from ha.spec.comparison import POD_GROUPS, SettlingExperiment, slow_s, takeover_s
@@ -41,8 +41,8 @@ def summarize(
 ) -> FailureRun:
     """Return the figures of a full run. `stalls`: when the machine did not run the clients."""
     result = run.result
-    repaired_s = max(map(_undone_s, result.faults), default=0.0)
-    redundant_s = redundant_at_s(run.events, repaired_s) if result.faults else None
+    repaired_s = max(map(_undone_s, result.faults), default=inf)
+    redundant_s = redundant_at_s(run.events, repaired_s) if repaired_s < inf else None
     figures = FailureRun(
         round=round_,
         topology=result.topology,
@@ -58,6 +58,8 @@ def summarize(
         took_s=result.duration_s if result.wall_s is None else result.wall_s,
         directory=directory,
     )
+    if scenario.experiment.steps:
+        return msgspec.structs.replace(figures, repair=_repair_cost(run))
     if not result.faults or not all(fault.attested for fault in result.faults):
         return figures
     start_s = next(one.at_s for one in run.events if isinstance(one, PhaseEvent) and one.phase == "faults")
@@ -67,6 +69,29 @@ def summarize(
     stalled_s = _covered_s(Window(min(fault.injected_s for fault in result.faults), load.end_s), stalls)
     figures = msgspec.structs.replace(figures, stalled_s=round(stalled_s, _DIGITS))
     return with_outages(figures, scenario.topology, result.faults, operations, load, scenario.experiment.faults)
+
+
+def _repair_cost(run: Run) -> RepairCost | None:
+    """None: a step did not end."""
+    result, repair = run.result, run.result.repair
+    if repair is None or repair.steps_s is None:
+        return None
+    steps = [one for one in run.events if isinstance(one, StepEvent) and one.at_s >= repair.start_s]
+    acting = [one for one in steps if one.step != "wait"]
+    since, outages, degraded = (
+        Window(repair.start_s, inf),
+        result.unavailability.get("write"),
+        result.degradation.get("write"),
+    )
+    lost = result.checks.lost_writes
+    return RepairCost(
+        steps=len(acting),
+        machines=sorted({node for one in acting for node in one.nodes}),
+        took_s=round(sum(one.took_s for one in steps), _DIGITS),
+        outage_s=None if outages is None else round(_covered_s(since, outages.windows), _DIGITS),
+        degraded_s=round(_covered_s(since, degraded.windows if degraded else []), _DIGITS),
+        lost_writes=None if lost is None else lost + (repair.loss.writes if repair.loss else 0),
+    )
 
 
 def _measured_until_s(
@@ -161,7 +186,10 @@ def with_outages(
     return msgspec.structs.replace(
         run,
         machines=machines,
-        faults=[_shifted(Window(fault.injected_s, _undone_s(fault)), zero_s) for fault in faults],
+        faults=[
+            _shifted(Window(one.injected_s, load.end_s if one.is_permanent else _undone_s(one)), zero_s)
+            for one in faults
+        ],
         outages={group: outage(group) for group in found},
     )
 
@@ -202,7 +230,9 @@ def _ongoing_s(found: Degradation, held: Sequence[Window]) -> float:
 
 
 def _undone_s(fault: FaultRecord) -> float:
-    """When a fault ended. One without an undo counts as ended with its injection."""
+    """When a fault ended. One without an undo counts as ended with its injection, unless it is permanent."""
+    if fault.is_permanent:
+        return inf
     return fault.injected_s + fault.took_s if fault.undone_s is None else in_force(fault).end_s
 
 

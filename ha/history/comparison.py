@@ -47,6 +47,23 @@ class GroupOutage(msgspec.Struct, frozen=True, kw_only=True):
         return self.observed and not self.until_repair and self.at_least_s is None
 
 
+class RepairCost(msgspec.Struct, frozen=True, kw_only=True):
+    """What the steps of one run cost. Steps before the repair, such as a backup, are left out."""
+
+    steps: int
+    """Those that do more than wait."""
+    machines: list[str]
+    """The machines on which they acted."""
+    took_s: float
+    """The sum of the times of the steps, without the pauses between them."""
+    outage_s: float | None
+    """The sum of the outages of writes, from the start of the repair or its fault. None: not measured."""
+    degraded_s: float
+    """The same of the degradations."""
+    lost_writes: int | None
+    """Acknowledged writes that are gone, for any reason. None: not checked."""
+
+
 class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
     """One failure on one topology in one round."""
 
@@ -83,6 +100,8 @@ class FailureRun(msgspec.Struct, frozen=True, kw_only=True):
     """How long the run took on this machine."""
     directory: str = ""
     """The run directory, relative to the comparison. Empty for simulations and short rounds."""
+    repair: RepairCost | None = None
+    """Instead of `outages`, if the experiment has steps and all of them ended."""
 
     @property
     def ended_outages(self) -> dict[str, GroupOutage]:
@@ -174,6 +193,8 @@ class ComparisonResult(msgspec.Struct, frozen=True, kw_only=True):
     question: str
     topologies: list[ComparedTopology]
     rows: list[ComparedRow]
+    repairs: list[ComparedRow] = []
+    """The rows whose experiments have steps. They are not in `rows`."""
     rounds: int
     runs: list[FailureRun]
     undisturbed: list[UndisturbedRun]

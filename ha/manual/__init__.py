@@ -20,6 +20,6 @@ PAGES: Mapping[str, Callable[[], str]] = {
     "reference/mutants.md": mutants.markdown,
     "explanation/benchmarks.md": benchmarks.markdown,
     "explanation/stacked-or-external.md": comparison.markdown,
-    **{f"comparisons/{name}/report.html": partial(comparison.report, name) for name in comparison.RECORDED},
-    **{f"comparisons/{name}/comparison.csv": partial(comparison.data, name) for name in comparison.RECORDED},
+    **{f"comparisons/{name}/report.html": partial(comparison.report, name) for name in comparison.published()},
+    **{f"comparisons/{name}/comparison.csv": partial(comparison.data, name) for name in comparison.published()},
 }

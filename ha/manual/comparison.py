@@ -1,7 +1,7 @@
 """The page "Stacked or external etcd?", from the comparisons in ``docs/comparisons``.
 
 One was measured on the real programs, and one simulated, both with the default timings. The third measures remedies for
-a frozen member. ``docs/publish.py`` replaces them.
+a frozen member, and the fourth repairs. ``docs/publish.py`` replaces them.
 """
 
 from __future__ import annotations
@@ -14,14 +14,18 @@ import msgspec
 
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparedRow, ComparisonResult
-from ha.report import comparison, comparison_cells, comparison_page, comparison_yearly, text
+from ha.report import comparison, comparison_cells, comparison_page, comparison_repairs, comparison_yearly, text
 
-RECORDED = MEASURED, SIMULATED, REMEDIES = "real", "default-timings", "remedies"
+RECORDED = MEASURED, SIMULATED, REMEDIES, REPAIRS = "real", "default-timings", "remedies", "repairs"
 _DIRECTORY = Path(__file__).parents[2] / "docs" / "comparisons"
 
 
+def published() -> list[str]:
+    return [name for name in RECORDED if (_DIRECTORY / name / comparison.RESULT).exists()]
+
+
 def markdown() -> str:
-    return "\n".join(_page(*map(_load, RECORDED))) + "\n"
+    return "\n".join(_page(*map(_load, (MEASURED, SIMULATED, REMEDIES)))) + "\n"
 
 
 def report(name: str) -> str:
@@ -101,6 +105,7 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult, remedies: Com
         f"{comparison_yearly.assumptions(measured)} These are assumptions, not statistics.",
         "Failovers and degradation come from the runs above. *Until repair* counts for the whole repair time.",
         "",
+        *(_repairs(_load(REPAIRS)) if REPAIRS in published() else ()),
         *_remedies(remedies),
         "",
         "## The simulation",
@@ -116,6 +121,17 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult, remedies: Com
         "`uv run python docs/publish.py comparisons` renews this page.",
         "[Compare other topologies](../how-to/compare.md) with `ha compare`.",
     ]
+
+
+def _repairs(result: ComparisonResult) -> Iterator[str]:
+    names = [one.name for one in result.topologies]
+    rows = (
+        [row.title, *("; ".join(comparison_repairs.cost(result, row, name)) for name in names)]
+        for row in result.repairs
+    )
+    yield from ["## What a repair costs", "", f"Under load, {comparison.measured(result)}:", ""]
+    yield from [*table_rows(["", *names], rows), "", comparison_repairs.NOTE, ""]
+    yield from [*_evidence(REPAIRS, result), ""]
 
 
 def _remedies(result: ComparisonResult) -> Iterator[str]:
@@ -152,9 +168,10 @@ def _remedies(result: ComparisonResult) -> Iterator[str]:
 
 def _evidence(name: str, result: ComparisonResult) -> list[str]:
     folder = f"../comparisons/{name}"
+    others = ", what else stopped, and which machines you can lose" if result.rows else ""
     full = len({run.round for run in result.runs if not run.is_short})
     return [
-        f"[The report]({folder}/report.html) has every run, what else stopped, and which machines you can lose.",
+        f"[The report]({folder}/report.html) has every run{others}.",
         f"Data: [JSON]({folder}/{comparison.RESULT}), [CSV]({folder}/{comparison.TABLE}).",
         f"Full rounds, with all clients and checkers: {full} of {result.rounds}.",
         provenance(result),

@@ -12,7 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun
-from ha.report import text
+from ha.report import comparison_repairs, text
 from ha.report.comparison_cells import Cell, cell, runs
 from ha.report.comparison_promises import conclusions, kept
 from ha.report.comparison_yearly import yearly, years
@@ -81,7 +81,7 @@ def advice(result: ComparisonResult) -> list[str]:
     """
     if result.of_systems:
         return conclusions(result)
-    if len(result.topologies) != 2 or result.interrupted:
+    if len(result.topologies) != 2 or result.interrupted or not result.rows:
         return []
     small, large = sorted(result.topologies, key=lambda one: one.control_machines)
     if small.control_machines == large.control_machines:
@@ -141,8 +141,16 @@ def _exception(result: ComparisonResult, small: ComparedTopology, large: Compare
 def render(result: ComparisonResult) -> RenderableType:
     """The table of `ha compare`: the outage and the degradation of writes."""
     parts: list[RenderableType] = [
-        Text(f"What happens to writes, {measured(result)}:", style="italic"),
-        _table(result),
+        *(
+            [Text(f"What happens to writes, {measured(result)}:", style="italic"), _table(result)]
+            if result.rows
+            else []
+        ),
+        *(
+            [Text(f"What each repair costs, {measured(result)}:", style="italic"), _repairs(result)]
+            if result.repairs
+            else []
+        ),
         Text(model_note(result)),
         Text("\n".join(problems(result)), style="yellow"),
         Text("\n".join(advice(result)), style="bold"),
@@ -173,6 +181,14 @@ def _table(result: ComparisonResult) -> Table:
     table = plain_table("", *(one.name for one in result.topologies))
     for row in result.rows:
         table.add_row(Text(row.title), *(Text(_words(result, row, one.name)) for one in result.topologies))
+    return table
+
+
+def _repairs(result: ComparisonResult) -> Table:
+    table = plain_table("", *(one.name for one in result.topologies))
+    for row in result.repairs:
+        costs = (comparison_repairs.cost(result, row, one.name) for one in result.topologies)
+        table.add_row(Text(row.title), *(Text("\n".join(lines)) for lines in costs), end_section=True)
     return table
 
 

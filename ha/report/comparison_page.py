@@ -25,7 +25,7 @@ from ha.history.comparison import (
     PairOutcome,
     UndisturbedRun,
 )
-from ha.report import text
+from ha.report import comparison_repairs, text
 from ha.report.comparison import (
     REPORT,
     RESULT,
@@ -80,6 +80,7 @@ _COLUMNS = (
     "degraded_until_repair",
     "bad_share",
 )
+_REPAIR_COLUMNS = ("repair_steps", "repair_machines", "repair_s", "repair_outage_s", "repair_degraded_s", "lost_writes")
 
 
 def write(result: ComparisonResult, directory: Path) -> None:
@@ -91,10 +92,11 @@ def write(result: ComparisonResult, directory: Path) -> None:
 
 
 def table(result: ComparisonResult) -> str:
-    """One line per run and operation group, as CSV."""
+    """One line per run and operation group, as CSV. Repairs have additional columns."""
     file = io.StringIO()
     writer = csv.writer(file, lineterminator="\n")
-    writer.writerow(_COLUMNS)
+    added = _REPAIR_COLUMNS if result.repairs else ()
+    writer.writerow([*_COLUMNS, *added])
     for run in result.runs:
         about = (run.round + 1, run.topology, run.experiment, run.seed, run.is_short, run.verdict)
         for group, found in run.outages.items():
@@ -104,7 +106,12 @@ def table(result: ComparisonResult) -> str:
                 found.sent,
                 found.failed,
             )
-            writer.writerow([*about, " ".join(run.machines), group, *figures, report_file(run), *_further(run, group)])
+            further = [*_further(run, group), *(None for _ in added)]
+            writer.writerow([*about, " ".join(run.machines), group, *figures, report_file(run), *further])
+        if (cost := run.repair) is not None:
+            others = [{"group": "write", "report": report_file(run)}.get(name) for name in _COLUMNS[len(about) :]]
+            times_s = cost.took_s, cost.outage_s, cost.degraded_s
+            writer.writerow([*about, *others, cost.steps, " ".join(cost.machines), *times_s, cost.lost_writes])
     return file.getvalue()
 
 
@@ -126,16 +133,19 @@ def render(result: ComparisonResult) -> str:
 def _body(result: ComparisonResult) -> Markup:
     main = el(
         "main",
-        section("What each failure costs", lead(result), matrix(result), other_groups(result)),
-        section("From the fault to recovery", _TIMELINES, timelines(result)),
+        section("What each failure costs", lead(result), matrix(result), other_groups(result)) if result.rows else None,
+        comparison_repairs.page_section(result),
+        section("From the fault to recovery", _TIMELINES, timelines(result)) if result.rows else None,
         section("Which machines you can lose", _PAIRS, el("div", *map(_pairs, result.pairs), class_="columns"))
         if result.pairs
         else None,
         section("Failed writes in a year", f"{yearly(result)} {assumptions(result)}", _reliability(result))
         if result.reliability
         else None,
-        section("Cost without a failure", None, _undisturbed(result)),
-        None if result.of_systems else section("Questions that these runs answer", None, _statements(result)),
+        section("Cost without a failure", None, _undisturbed(result)) if result.rows else None,
+        None
+        if result.of_systems or not result.rows
+        else section("Questions that these runs answer", None, _statements(result)),
         section("Limits", None, _limits(result), _environment(result)),
         section("Repeat it", None, _commands(result)),
     )
@@ -355,7 +365,7 @@ def _environment(result: ComparisonResult) -> Markup:
 def _commands(result: ComparisonResult) -> Markup:
     """The command of the comparison, and one for each failure and topology."""
     lines = []
-    for row in result.rows:
+    for row in (*result.rows, *result.repairs):
         possible = [topology for topology in result.topologies if topology.name not in row.obstacles]
         took_s = [
             run.took_s for topology in possible for run in runs(result, topology.name, row.experiments[topology.name])

@@ -68,7 +68,8 @@ class ComparedFailure(msgspec.Struct, frozen=True, forbid_unknown_fields=True, k
         str,
         Meta(
             description="The experiment that injects it: a name of the catalogue, or a path relative to this file. Its "
-            "workloads and limits are not used."
+            "workloads and limits are not used. If it has steps, they run as written, and the row shows the cost of "
+            "that repair."
         ),
     ]
     stacked: Annotated[
@@ -171,7 +172,8 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         experiment = self.experiments[failure.experiment_on(shape)]
         if shape.system is not None:
             workloads = [one for one in self.workloads if one.type in shape.system.workload_types]
-            paced = _paced(fit_timings(experiment, shape), self.pace, 0.0)
+            paced = fit_timings(experiment, shape)
+            paced = paced if paced.steps else _paced(paced, self.pace, 0.0)
             compared = msgspec.structs.replace(paced, workloads=workloads, expect=Expect(), liveness=None)
         else:
             compared = self._on_kubernetes(experiment, shape)
@@ -192,13 +194,21 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         fault_s_min = _MARGIN * _controllers_s(shape, _api_s(shape, fitted.faults))
         paced = fitted if settles else _paced(fitted, self.pace, fault_s_min)
         compared = msgspec.structs.replace(
-            _begin_faults_at(paced, _WARM_UP_S[nearest_preset(shape.timings), self.world]),
+            fitted if fitted.steps else _begin_faults_at(paced, _WARM_UP_S[nearest_preset(shape.timings), self.world]),
             workloads=scale_rates(self.workloads, rate_factor),
             observe_s=_OBSERVE_S * slower,
             expect=Expect(),
             liveness=None,
         )
         return _settling(compared, shape) if settles else compared
+
+    def is_repair(self, failure: ComparedFailure) -> bool:
+        return bool(self.experiments[failure.experiment].steps)
+
+    @property
+    def has_failures(self) -> bool:
+        """Whether any row is not a repair."""
+        return not all(map(self.is_repair, self.failures))
 
     @property
     def of_systems(self) -> bool:
@@ -223,6 +233,10 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             [shape.name for shape in self.shapes], "of", "name" if self.of_systems else "topology", report
         )
         report_duplicates([failure.title for failure in self.failures], "failures", "title", report, field=".title")
+        for i, failure in enumerate(self.failures):
+            if failure.stacked and bool(self.experiments[failure.stacked].steps) != self.is_repair(failure):
+                message = f"only one of {failure.experiment!r} and {failure.stacked!r} has steps"
+                report(f"failures[{i}].stacked", message, allowed="two experiments with steps, or two without")
         check_workload_fields(self.workloads, "workloads", present, report)
         if not any("write" in WORKLOADS[one.type].operations for one in self.workloads):
             report("workloads", "no workload writes", allowed="a workload that writes, such as create or register")
@@ -290,10 +304,15 @@ def _controllers_s(topology: Topology, api_s: float) -> float:
     return api_s + topology.timings.lease_duration + 2 * topology.timings.lease_retry_period + _ROLLOUT_S
 
 
+def leaves_changes(experiment: Experiment) -> bool:
+    """Report whether an experiment changes a cluster for good, so that no other one can use that cluster afterwards."""
+    return bool(experiment.steps) or any(fault.is_permanent for fault in experiment.faults)
+
+
 def _can_settle(experiment: Experiment) -> bool:
     """Report whether the faults are a series of restarts, or all last until the same time."""
     faults = experiment.faults
-    if not faults or any(one.every_s is not None or one.when is not None for one in faults):
+    if not faults or leaves_changes(experiment) or any(one.every_s or one.when is not None for one in faults):
         return False
     held = [one for one in faults if one.fault not in INSTANT and not is_crash(one)]
     return len({experiment.duration_s if one.for_s is None else round(one.at_s + one.for_s, 6) for one in held}) <= 1
