@@ -12,6 +12,7 @@ _MODULES = {
     "NotAttestedError": "ha.api.errors",
     "NotHealthyError": "ha.api.errors",
     "Result": "ha.api.runs",
+    "StepFailedError": "ha.api.errors",
     "run": "ha.api.runs",
     "up": "ha.api.clusters",
 }

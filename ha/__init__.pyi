@@ -1,5 +1,5 @@
 from ha.api.clusters import Cluster, Injection, up
-from ha.api.errors import BadInputError, Error, NotAttestedError, NotHealthyError
+from ha.api.errors import BadInputError, Error, NotAttestedError, NotHealthyError, StepFailedError
 from ha.api.runs import Result, run
 
 __version__: str
@@ -11,6 +11,7 @@ __all__ = [
     "NotAttestedError",
     "NotHealthyError",
     "Result",
+    "StepFailedError",
     "run",
     "up",
 ]

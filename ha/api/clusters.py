@@ -1,4 +1,4 @@
-"""`ha.up`: a cluster for the duration of a ``with`` block, and its faults."""
+"""`ha.up`: a cluster for the duration of a ``with`` block, its faults and its steps."""
 
 from __future__ import annotations
 
@@ -20,15 +20,17 @@ from rich.console import Console
 
 from ha.api import RUNNING
 from ha.api.command import new_directory, short_name, start, to_words
-from ha.api.errors import BadInputError, Error, NotAttestedError, NotHealthyError
-from ha.cli import chaos, errors
+from ha.api.errors import BadInputError, Error, NotAttestedError, NotHealthyError, StepFailedError
+from ha.cli import chaos, errors, step
+from ha.cli.escaping import escape
 from ha.cli.local_clusters import local_cluster
-from ha.cli.parser import add_fault_arguments
+from ha.cli.parser import add_fault_arguments, add_step_arguments
 from ha.cli.repeat import command
 from ha.cli.status import Report, render
 from ha.cli.wait import wait_healthy
 from ha.cluster.cluster_state import ClusterState
-from ha.history import FaultEvent
+from ha.history import FaultEvent, StepEvent
+from ha.report.terminal import step_details
 from ha.report.text import fault_progress
 from ha.spec.problems import SpecError
 from ha.spec.vocabulary import (
@@ -39,6 +41,7 @@ from ha.spec.vocabulary import (
     FaultName,
     LoadBalancerEngine,
     NetworkName,
+    StepName,
     TimingsPreset,
 )
 from ha.system.state import SystemState
@@ -142,8 +145,9 @@ class Cluster:
     ) -> Injection:
         """Inject a fault like ``ha chaos --detach``, and return as soon as there is evidence of its effect.
 
-        It lasts until it is undone, or for `for_`. A duration is a text such as ``"200ms"``, or a number of seconds.
-        Raises BadInputError, and NotAttestedError after undoing a fault without evidence.
+        It lasts until it is undone, or for `for_`, which may be ``"forever"``. A duration is a text such as
+        ``"200ms"``, or a number of seconds. Raises BadInputError, and NotAttestedError after undoing a fault without
+        evidence.
         """
         options = {name: value for name, value in locals().items() if name not in ("self", "fault", "target")}
         __tracebackhide__ = True
@@ -160,6 +164,46 @@ class Cluster:
         self._record("chaos", *words, "--detach")
         event = _attested(self._call(partial(chaos.inject, self.state, parsed)))[0]
         return Injection(event, partial(self._undo, event.index))
+
+    def step(
+        self,
+        name: StepName,
+        target: str | None = None,
+        *,
+        component: str | None = None,
+        take: Literal["one", "minority", "majority", "all"] | None = None,
+        as_: Literal["voter", "learner"] | None = None,
+        no_start: bool = False,
+        snapshot: str | None = None,
+        bump_revision: int | None = None,
+        bytes_: int | None = None,
+        binary: str | os.PathLike[str] | None = None,
+        run: str | None = None,
+        restores: str | None = None,
+        refused: str | None = None,
+        timeout: str | float | None = None,
+    ) -> StepEvent:
+        """Carry out a step like ``ha step``, and return its record. Then `state` has the new nodes and members.
+
+        Raises BadInputError, and StepFailedError with the output if the step fails or times out.
+        """
+        options = {key: value for key, value in locals().items() if key not in ("self", "name", "target")}
+        __tracebackhide__ = True
+        if isinstance(timeout, int | float):
+            options["timeout"] = f"{round(timeout, 4)}s"
+        words, parser = to_words([name, *([] if target is None else [target])], options), _RaisingParser()
+        add_step_arguments(parser)
+        try:
+            parsed = step.parse_step(parser.parse_args(words), self.state.shape)
+        except SpecError as error:
+            raise BadInputError(str(error)) from None
+        self._record("step", *words)
+        event = self._call(partial(step.perform, self.state, parsed))
+        self.state = self._local.state() or self.state
+        self.addresses = self.state.addresses
+        if not event.is_done:
+            raise StepFailedError(escape(step_details(event).plain))
+        return event
 
     def undo_all(self) -> None:
         """Undo every fault that is in force, the latest first. Raises NotAttestedError."""

@@ -8,11 +8,15 @@ class Error(Exception):
 
 
 class BadInputError(Error, ValueError):
-    """A file, an option or a fault is wrong. The command prints the same message and exits with 2."""
+    """A file, an option, a fault or a step is wrong. The command prints the same message and exits with 2."""
 
 
 class NotAttestedError(Error):
     """There is no evidence that a fault, or its undo, took effect."""
+
+
+class StepFailedError(Error):
+    """A step failed or timed out. The message contains its reason and its output."""
 
 
 class NotHealthyError(Error, TimeoutError):

@@ -23,6 +23,7 @@ from ha.spec import Fault, Topology, rules
 from ha.spec.durations import EXAMPLES, parse_duration
 from ha.spec.faults import INSTANT, crash_hint, is_crash
 from ha.spec.problems import Problem, Problems, SpecError
+from ha.spec.schedule import FOREVER
 from ha.spec.types import describe_type
 from ha.system.state import SystemState
 from ha.world import Address
@@ -47,11 +48,15 @@ def chaos(arguments: argparse.Namespace) -> int:
         print(f"ha: note: this {lost}. Afterwards run 'ha down' and 'ha up'", file=sys.stderr)
     if is_crash(fault) and fault.for_s is not None:
         print(f"ha: note: {crash_hint(fault)}", file=sys.stderr)
-    if not arguments.detach:
+    if not arguments.detach and not fault.is_permanent:
         return trio.run(partial(_hold, state, fault, as_json=arguments.json))
     events = trio.run(inject, state, fault)
     code = _report(events, as_json=arguments.json)
-    if code == errors.OK and not arguments.json and fault.fault not in INSTANT and not is_crash(fault):
+    if code != errors.OK or arguments.json:
+        return code
+    if fault.is_permanent:
+        print(f"it is never undone; {command(['step', '--list'])} shows the steps of a repair")
+    elif fault.fault not in INSTANT and not is_crash(fault):
         print(f"to undo it: {command(['chaos', '--name', state.name, '--undo', str(events[0].index)])}")
     return code
 
@@ -81,6 +86,9 @@ def parse_fault(arguments: argparse.Namespace, topology: Topology) -> Fault:
     fields: dict[str, object] = {"fault": given["fault"], "at": 0.0, "target": target}
     if "source" in given:
         fields["from"] = {"select": given["source"]}
+    if given.get("for") == FOREVER:
+        del given["for"]
+        fields["is_permanent"] = True
     for name in ("direction", *_PERIODS, *_FIGURES):
         if name in given:
             fields[name] = _value(name, given[name])
@@ -107,6 +115,7 @@ def _value(name: str, text: str) -> object:
         return float(text) if name in _FIGURES else text
     except ValueError as error:
         allowed = f"a duration such as {EXAMPLES}" if name in _PERIODS else "a number"
+        allowed += f", or {FOREVER}" if name == "for" else ""
         raise SpecError([_problem(name, f"found {text!r}", allowed)]) from error
 
 
@@ -116,10 +125,11 @@ def _problem(field: str, message: str, allowed: str = "") -> Problem:
 
 def _encode(fault: Fault) -> bytes:
     """A cluster of an earlier release rejects the fields that were added since, even without a value."""
-    return msgspec.json.encode({name: value for name, value in msgspec.to_builtins(fault).items() if value is not None})
+    fields = msgspec.to_builtins(fault).items()
+    return msgspec.json.encode({name: value for name, value in fields if value is not None and value is not False})
 
 
-async def _send(state: SystemState, request: bytes) -> trio.SocketStream:
+async def send(state: SystemState, request: bytes) -> trio.SocketStream:
     """Send a request to the keeper: see `ha.experiment.manual_faults`. Returns the stream of its response."""
     address = Address.parse(state.chaos)
     try:
@@ -134,16 +144,16 @@ async def _send(state: SystemState, request: bytes) -> trio.SocketStream:
 
 async def _request(state: SystemState, request: bytes, what: str) -> list[FaultEvent] | None:
     try:
-        async with await _send(state, request) as stream:
+        async with await send(state, request) as stream:
             response = b"".join([data async for data in stream])
     except trio.BrokenResourceError as error:
         raise CommandError(f"cluster {state.name} stopped during {what}", errors.INCONCLUSIVE) from error
     if not response.endswith(b"\n"):
-        raise _not_accepted(what)
+        raise not_accepted(what)
     return _RESPONSE.decode(response)
 
 
-def _not_accepted(what: str) -> CommandError:
+def not_accepted(what: str) -> CommandError:
     message = f"the cluster did not accept {what}. If an older version started it, run 'ha down' and 'ha up'"
     return CommandError(message, errors.INCONCLUSIVE)
 
@@ -151,7 +161,7 @@ def _not_accepted(what: str) -> CommandError:
 async def _hold(state: SystemState, fault: Fault, *, as_json: bool) -> int:
     """Inject a fault and print its events until it is undone. Ctrl-C undoes it."""
     events: list[FaultEvent] = []
-    async with await _send(state, _encode(fault)) as stream, trio.open_nursery() as nursery:
+    async with await send(state, _encode(fault)) as stream, trio.open_nursery() as nursery:
         nursery.start_soon(_undo_on_interrupt, stream)
         buffer = b""
         async for data in stream:
@@ -162,7 +172,7 @@ async def _hold(state: SystemState, fault: Fault, *, as_json: bool) -> int:
                 _show(event, is_crash=is_crash(fault), as_json=as_json)
         nursery.cancel_scope.cancel()
     if not events:
-        raise _not_accepted(fault.fault)
+        raise not_accepted(fault.fault)
     complete = len(events) == (1 if fault.fault in INSTANT else 2)
     return errors.OK if complete and all(event.attested for event in events) else errors.INCONCLUSIVE
 

@@ -31,6 +31,7 @@ _COMMANDS = {
     "top": "ha.cli.top:top",
     "down": "ha.cli.clusters:down",
     "chaos": "ha.cli.chaos:chaos",
+    "step": "ha.cli.step:step",
     "fuzz": "ha.cli.fuzz:fuzz",
     "replay": "ha.cli.replay:replay",
     "check": "ha.cli.check:check",

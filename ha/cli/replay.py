@@ -36,6 +36,7 @@ from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import HungError, run_scenario
 from ha.experiment.steering import Steering
 from ha.live.observations import Observations
+from ha.report.repair import step_progress
 from ha.report.terminal import plain_table, verdict, violations
 from ha.report.text import checks, fault_title
 from ha.spec import Component, Scenario
@@ -43,6 +44,7 @@ from ha.spec.durations import format_duration, parse_duration
 from ha.spec.load import check_overridden, load_scenario
 from ha.spec.override import override
 from ha.spec.problems import SpecError
+from ha.spec.targets import added_nodes
 from ha.world.log_format import log_line
 from ha.world.real.lifeline import die_with_parent
 from ha.world.sim import EscapeError, SimWorld, call_after, fork, interrupt
@@ -119,7 +121,7 @@ class _Session:
         """Whether the user ended the session."""
         self.is_fork = False
         self._topology = spec.topology
-        self._nodes = list(spec.topology.node_roles)
+        self._nodes = [*spec.topology.node_roles, *added_nodes(spec.topology, spec.experiment.steps)]
         self.until_s = until_s
 
     def begin(self, world: SimWorld, steering: Steering) -> None:
@@ -239,6 +241,7 @@ class _Session:
         faults = ", ".join(map(fault_title, seen.faults_in_force)) or "none"
         active = ", ".join(f"{name} on {node or 'no node'}" for name, node in sorted(seen.active.items()))
         lines = [Text(f"{self.until_s:.3f} s, phase {seen.phase}", style="bold"), Text(f"faults in force: {faults}")]
+        lines += [Text(step_progress(step) + (": running" if step is seen.running_step else "")) for step in seen.steps]
         return Group(*lines, *([Text(f"active: {active}")] if active else []), table)
 
     def _row(self, node: str) -> dict[str, str]:
@@ -259,16 +262,17 @@ class _Session:
     def _member(self, node: str) -> str:
         sample = self.seen.members.get(node)
         if sample is None:
-            return ""
+            return self.seen.membership.of_member(node)
         if not sample.reachable:
             return "unreachable"
-        return f"{'leader' if sample.leader == node else 'follower'}, term {sample.term}"
+        role = "leader" if sample.leader == node else self.seen.membership.of_member(node) or "follower"
+        return ", ".join([role, f"term {sample.term}", *sample.alarms])
 
     def _processes(self, node: str, running: Collection[str]) -> str:
         paused = self._world.paused(node)
         ended = [name for name in self._world.started(node) if name in _COMPONENTS and name not in running]
         if not running:
-            return "none: the node is down"
+            return "none: the node is down" if self._world.started(node) else "none: not added yet"
         states = [*(f"{name} paused" for name in paused), *(f"{name} ended" for name in ended)]
         return ", ".join(states) or "all running"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import aclosing
 from pathlib import Path
 from typing import TypeAlias
@@ -32,7 +32,8 @@ from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE
-from ha.report.quorum import quorum_loss
+from ha.report.membership import REMOVED
+from ha.report.quorum import alarm_text, quorum_loss
 from ha.system.state import SystemState
 from ha.world import Address, Network
 from ha.world.real.network import LoopbackNetwork
@@ -82,6 +83,10 @@ class ClusterReport(msgspec.Struct, frozen=True, kw_only=True):
     nodes: list[NodeReport]
     quorum_loss: str | None = None
     """Why the etcd members are too few to elect a leader. None: they are enough."""
+    alarms: list[str] = []
+    """Those of etcd, such as NOSPACE."""
+    removed: list[str] = []
+    """The nodes that steps have removed. They are not in `nodes`."""
 
     @property
     def leader(self) -> str | None:
@@ -91,7 +96,9 @@ class ClusterReport(msgspec.Struct, frozen=True, kw_only=True):
 Report: TypeAlias = ClusterReport | SystemReport
 
 
-def lost_quorum(members: Members) -> str | None:
+def lost_quorum(members: Members, learners: Collection[str] = ()) -> str | None:
+    """`learners` were added as such, and do not count. Any other learner is a voter that lost its data."""
+    members = {node: status for node, status in members.items() if node not in learners}
     is_learner = {node: status.is_learner for node, status in members.items() if status is not None}
     return quorum_loss(members, set(is_learner), {node for node in is_learner if is_learner[node]})
 
@@ -128,12 +135,16 @@ async def _query_cluster(state: ClusterState) -> ClusterReport:
             refused=None if responses.members.get(record.name) else _refusal(state, record.name),
         )
         for record in state.nodes
+        if record.name not in state.removed
     ]
+    answers = {node: response for node, response in responses.members.items() if response is not None}
+    alarms = sorted({alarm for response in answers.values() for alarm in response.alarms})
     healthy = (
         leader is not None
         and all(responses.ready.values())
         and all(node.ready in (None, "True") and node.proxy in (None, "ok") for node in nodes)
-        and all(response is not None and not response.is_learner for response in responses.members.values())
+        and all(node in answers and (node in state.learners or not answers[node].is_learner) for node in state.members)
+        and not alarms
     )
     return ClusterReport(
         name=state.name,
@@ -150,7 +161,9 @@ async def _query_cluster(state: ClusterState) -> ClusterReport:
         insecure=state.shape.insecure,
         healthy=healthy,
         nodes=nodes,
-        quorum_loss=lost_quorum(responses.members),
+        quorum_loss=lost_quorum(responses.members, state.learners),
+        alarms=alarms,
+        removed=state.removed,
     )
 
 
@@ -187,7 +200,8 @@ class _Responses:
 
     def etcd(self, node: str, leader: str | None) -> str | None:
         if node not in self.members:
-            return None
+            topology = self._state.shape
+            return REMOVED if topology.node_roles.get(node) == topology.etcd_role else None
         member = self.members[node]
         if member is None:
             return "unreachable"
@@ -268,6 +282,8 @@ def render(report: Report) -> RenderableType:
     lines = [Text.assemble((report.name, "bold"), f" ({report.topology}, {report.etcd} etcd): ", _health(report))]
     if report.quorum_loss is not None:
         lines.append(Text(f"  {report.quorum_loss}", "red"))
+    if report.alarms:
+        lines.append(Text(f"  {alarm_text(report.alarms)}", "red"))
     if report.endpoint is None:
         lines.append(Text(f"  etcd leader {leader}"))
     else:
@@ -284,7 +300,8 @@ def render(report: Report) -> RenderableType:
         cells = (node.name, node.role, node.address, node.ready, node.api_server, node.etcd, node.proxy)
         table.add_row(*(cell or "-" for cell in cells))
     refused = [Text(f"  etcd on {node.name} {node.refused}") for node in report.nodes if node.refused is not None]
-    return Group(*lines, table, *refused)
+    removed = [Text(f"  removed: {', '.join(report.removed)}")] if report.removed else []
+    return Group(*lines, table, *refused, *removed)
 
 
 def _health(report: ClusterReport) -> Text:

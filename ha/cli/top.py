@@ -7,7 +7,7 @@ import re
 import sys
 import termios
 import tty
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from datetime import datetime
 from textwrap import wrap
@@ -23,7 +23,7 @@ from ha.cli import errors, status
 from ha.cli.console import result_console, show
 from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
-from ha.cli.local_clusters import running_cluster
+from ha.cli.local_clusters import DamagedError, local_cluster, running_cluster
 from ha.cli.status import Members, lost_quorum
 from ha.cluster.cluster_state import ClusterState
 from ha.concurrency import background
@@ -46,7 +46,7 @@ _REAL_RATE_PERIOD_S = 5.0
 """A real API server exports more than 2 MB of metrics, which cost it much processor time."""
 _REQUESTS = re.compile(r"^apiserver_request_total\b.*", re.MULTILINE)
 _SIGNS = {"healthy": ("● ", "green"), "degraded": ("▲ ", "yellow"), "down": ("■ ", "red"), "waiting": ("● ", "dim")}
-_ENTRY_STYLES = {"fault": "red", "undo": "bold", "good": "", "bad": ""}
+_ENTRY_STYLES = {"fault": "red", "undo": "bold", "step": "bold", "good": "", "bad": ""}
 
 
 def top(arguments: argparse.Namespace) -> int:
@@ -93,6 +93,7 @@ class _Observed:
         """By node: when they were counted last, and their number."""
         self._rates: dict[str, float] = {}
         self._members: Members = {}
+        self._learners: Collection[str] = ()
 
     async def observe_once(self) -> RenderableType:
         """Observe until the state and the request rates are known."""
@@ -108,7 +109,9 @@ class _Observed:
     def _is_complete(self, latest: Snapshot) -> bool:
         """Whether waiting would add nothing. Without a quorum the clients of the live view never start."""
         is_observed = any(node.etcd for node in latest.nodes)
-        return latest.health.state != "waiting" or (is_observed and lost_quorum(self._members) is not None)
+        return latest.health.state != "waiting" or (
+            is_observed and lost_quorum(self._members, self._learners) is not None
+        )
 
     async def refresh(self) -> None:
         """Show the cluster until the user presses q."""
@@ -143,8 +146,11 @@ class _Observed:
 
     async def _poll(self) -> None:
         """Query what the live view does not observe: request rates, and which members can vote."""
+        with suppress(DamagedError):  # by a later cluster of this name; `_receive` reports the end of this one
+            self._state = local_cluster(self._state.name).state() or self._state  # steps change the members
         if not isinstance(self._state, ClusterState):
             return
+        self._learners = self._state.learners
         async with trio.open_nursery() as nursery:
             for node, address in self._state.api_servers.items():
                 nursery.start_soon(self._measure_rate, node, Address.parse(address))
@@ -176,10 +182,16 @@ class _Observed:
         if latest is None:
             return Text(f"Connecting to cluster {self._state.name}")
         now_s = latest.now_s + trio.current_time() - self._received_s
-        return draw(with_members(latest, self._members), self._rates, name=self._state.name, now_s=now_s, height=height)
+        return draw(
+            with_members(latest, self._members, self._learners),
+            self._rates,
+            name=self._state.name,
+            now_s=now_s,
+            height=height,
+        )
 
 
-def with_members(latest: Snapshot, members: Members) -> Snapshot:
+def with_members(latest: Snapshot, members: Members, added_learners: Collection[str] = ()) -> Snapshot:
     """Add what the members report about themselves: which are learners, and whether an election can succeed."""
     learners = {node for node, member in members.items() if member is not None and member.is_learner}
     nodes = [
@@ -188,7 +200,7 @@ def with_members(latest: Snapshot, members: Members) -> Snapshot:
     ]
     health = latest.health
     if members and all(node.etcd != "leader" for node in nodes):
-        loss = lost_quorum(members)
+        loss = lost_quorum(members, added_learners)
         if loss is not None and health.state != "down":
             health = Health("down", "No quorum", reason=f". {loss}")
         elif health.reason:

@@ -23,6 +23,10 @@ class ClusterState(SystemState, frozen=True, kw_only=True):
     balancer_stats: str | None
     tls: dict[int, Credentials] = field(default_factory=dict)
     """The credentials of the administrator, for each port with TLS."""
+    learners: list[str] = field(default_factory=list)
+    """The members that were added as learners, and are not promoted yet."""
+    removed: list[str] = field(default_factory=list)
+    """The nodes that steps have removed from the cluster."""
 
     def etcdctl_environment(self) -> dict[str, str]:
         """Return the variables with which etcdctl reaches the members."""

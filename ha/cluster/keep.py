@@ -11,7 +11,9 @@ from ha.cluster import metrics_api
 from ha.cluster.cluster import Cluster
 from ha.cluster.cluster_state import ClusterState
 from ha.cluster.kubeconfig import kubeconfig
+from ha.cluster.plan import Plan
 from ha.cluster.prometheus import prometheus_config
+from ha.history.result import NodeRecord
 from ha.system import Running
 from ha.system.state import SystemState
 from ha.world import Host
@@ -42,7 +44,13 @@ async def describe(cluster: Running, host: Host, state: SystemState, on_wait: Ca
         endpoint=str(outside.endpoint) if outside.endpoint else None,
         kubeconfig=str(config) if outside.endpoint else None,
         members=members,
+        learners=list(outside.learners),
+        removed=[node.name for node in state.nodes if _is_removed(outside, node)],
         api_servers=api_servers,
         balancer_stats=str(outside.balancer_stats) if outside.balancer_stats else None,
         tls=dict(cluster.credentials),
     )
+
+
+def _is_removed(plan: Plan, node: NodeRecord) -> bool:
+    return node.name not in (plan.members if node.role == "etcd" else plan.roles)

@@ -18,6 +18,7 @@ from ha.history import (
     LeaderClaim,
     LeaseChange,
     MemberSample,
+    MembersChange,
     NodeCondition,
     NodeReady,
     ObserverChange,
@@ -26,19 +27,34 @@ from ha.history import (
     PodChange,
     ProcessRestart,
     ReadyChange,
+    Rollback,
+    StepBegin,
+    StepEvent,
 )
 from ha.history.result import FaultRecord, NodeRecord, SystemRecord
 from ha.live.availability import Availability
-from ha.live.story import Entry, describe, describe_degradation, describe_fault, describe_outages, describe_pause
+from ha.live.story import (
+    Entry,
+    describe,
+    describe_degradation,
+    describe_fault,
+    describe_outages,
+    describe_pause,
+    describe_repair,
+)
 from ha.report.lanes import holder_node
 from ha.report.leadership import NodeStatus, leaders_before, leaders_by_role, role_of, statuses
+from ha.report.membership import Membership
 from ha.report.observed import LOAD_BALANCER, halting_faults, hit_until_s
+from ha.spec.faults import OF_PROCESSES
 
 HISTORY_S = 300.0
 """How far the timeline can be scrolled back."""
 _ENTRIES_MAX = 300
 _SETTLE_S = 1.0
 """After this time the observer has reported the state of everything."""
+_STARTING_STEPS = ("start", "restart", "restore-snapshot", "add-member", "add-control-plane")
+"""They bring a lost node back if their target selects it."""
 
 E = TypeVar("E", bound=Event)
 
@@ -47,10 +63,28 @@ class Observations:
     """Receives the operations and events of a cluster, as `ha.experiment.recording.Listener`.
 
     `is_sparse`: its clients send only a few requests per second. `system`: None for Kubernetes.
+    `unused`: the nodes that steps will add.
     """
 
-    def __init__(self, nodes: Iterable[NodeRecord], *, is_sparse: bool, system: SystemRecord | None = None) -> None:
+    def __init__(
+        self,
+        nodes: Iterable[NodeRecord],
+        *,
+        is_sparse: bool,
+        system: SystemRecord | None = None,
+        unused: Iterable[str] = (),
+    ) -> None:
         self.nodes = list(nodes)
+        self.current_nodes: Callable[[], list[NodeRecord]] = lambda: self.nodes
+        """Steps add nodes."""
+        self.membership = Membership(unused, (node.name for node in self.nodes if "etcd" in node.components))
+        self.steps: list[StepBegin | StepEvent] = []
+        """The latest event of each step."""
+        self.stopped: set[str] = set()
+        """The nodes and each ``node/process`` that a step keeps down."""
+        self._started_s: dict[str, float] = {}
+        """When a step last started each node."""
+        self._member_lists: list[MembersChange] = []
         self.system = system
         self.clients = Availability(is_sparse=is_sparse)
         self.entries: list[Entry] = []
@@ -116,13 +150,16 @@ class Observations:
         return group in self._leader_only
 
     def event(self, event: Event) -> None:
-        if isinstance(event, PhaseEvent):
+        if isinstance(event, MembersChange | StepBegin | StepEvent | Rollback):
+            self._repair(event)
+        elif isinstance(event, PhaseEvent):
             self.phase = event.phase
         elif isinstance(event, FaultEvent | ProcessRestart):
             self._faults.append(event)
             self._update_faults()
             self._add(self._fault(event) if isinstance(event, FaultEvent) else describe(event, None))
         elif (subject := _subject(event)) is not None:
+            self.membership.event(event)
             before = self._latest.get(subject)
             self._latest[subject] = event
             if isinstance(event, MemberSample) and event.reachable:
@@ -133,18 +170,40 @@ class Observations:
                 self.wiped.discard(event.node)
             if event.at_s <= self._settled_s:
                 self._recent = [one for one in self._recent if _subject(one) != subject]
-            else:
+            elif not (isinstance(event, MemberSample) and event.node in self.membership.former_members):
                 self._add(describe(event, before))
             self._recent.append(event)
         else:
             return
         self.version += 1
 
+    def _repair(self, event: MembersChange | StepBegin | StepEvent | Rollback) -> None:
+        self.nodes = self.current_nodes()
+        self.membership.event(event)
+        self._add(describe_repair(event, self._member_lists[-1] if self._member_lists else None))
+        if isinstance(event, MembersChange):
+            self._member_lists.append(event)
+        elif isinstance(event, StepBegin | StepEvent):
+            self.steps = [*(one for one in self.steps if one.index != event.index), event]
+        if not isinstance(event, StepEvent) or event.outcome != "ok":
+            return
+        if event.step == "stop":
+            self.stopped.update(event.evidence)
+        elif event.step in ("start", "restart"):
+            started = event.evidence.get("started", event.evidence)
+            assert isinstance(started, dict)
+            self.stopped = {one for one in self.stopped if not {one, one.partition("/")[0]} & started.keys()}
+        if event.step in _STARTING_STEPS:
+            self._started_s |= dict.fromkeys(event.nodes, event.at_s)
+            self._update_faults()
+
     def _update_faults(self) -> None:
         self.faults = fault_records(self._faults)
         self.faults_in_force = []
         for fault in self.faults:
             victims = [one for one in fault.processes or fault.nodes if hit_until_s(fault, one) == inf]
+            if fault.is_permanent and fault.fault in OF_PROCESSES:
+                victims = [one for one in victims if self._started_s.get(one, -inf) < fault.injected_s]
             if victims:
                 nodes = list(dict.fromkeys(victim.partition("/")[0] for victim in victims))
                 self.faults_in_force.append(replace(fault, nodes=nodes, processes=victims if fault.processes else []))
@@ -227,7 +286,27 @@ class Observations:
 
     def history(self) -> list[Event]:
         """The events of the last minutes, and before them the latest one of each component."""
-        return [*self._before.values(), *self._recent]
+        return [*self._before.values(), *self._recent, *self._member_lists, *self.steps]
+
+    @property
+    def running_step(self) -> StepBegin | None:
+        return next((step for step in self.steps if isinstance(step, StepBegin)), None)
+
+    @property
+    def lost(self) -> set[str]:
+        """The nodes that a permanent fault keeps from running."""
+        return {
+            node for one in self.faults_in_force if one.is_permanent and one.fault in OF_PROCESSES for node in one.nodes
+        }
+
+    @property
+    def absent(self) -> dict[str, str]:
+        """The nodes that are not part of the cluster, each with the reason."""
+        return {one.name: why for one in self.nodes if (why := self.membership.of_node(one.name, one.role))}
+
+    @property
+    def alarms(self) -> set[str]:
+        return {alarm for member in self.members.values() if member.reachable for alarm in member.alarms}
 
     def _current(self, kind: type[E]) -> list[E]:
         return [event for event in self._latest.values() if isinstance(event, kind)]
@@ -288,7 +367,8 @@ class Observations:
     @property
     def members(self) -> dict[str, MemberSample]:
         """The etcd members by node."""
-        return {event.node: self._member(event) for event in self._current(MemberSample)}
+        former = self.membership.former_members
+        return {event.node: self._member(event) for event in self._current(MemberSample) if event.node not in former}
 
     def _member(self, sample: MemberSample) -> MemberSample:
         """The state of a member, also if the observer has not yet noticed a fault."""

@@ -19,13 +19,17 @@ from ha.history import Event, PhaseEvent
 from ha.history.result import Result, Run, ShownOperation, Unavailability, Window
 from ha.live import view
 from ha.live.availability import Group
+from ha.live.events import events as event_list
 from ha.live.observations import Observations
 from ha.live.story import Entry, describe_degradation, describe_outages
 from ha.report.finding import finding
 from ha.report.lanes import Lane, Span, span_of
-from ha.report.markup import Markup, asset, el, footer, script_safe
+from ha.report.markup import Markup, asset, el, footer, fragment, script_safe
 from ha.report.markup import page as document
+from ha.report.membership import added_nodes, ended_s
 from ha.report.observed import events_of
+from ha.report.repair import failed_step, steps_of
+from ha.report.repair_page import step_record
 from ha.report.run_lanes import lane_groups
 from ha.report.text import GROUPS, VERDICTS, capitalized, load_balancer, operations, seconds
 from ha.report.timeline import draw_group, draw_lane
@@ -110,6 +114,8 @@ def simulate(scenario: Scenario, repeat: str, stop: str, appendix: Markup) -> tu
 def _violated_s(run: Run, span: Span) -> float | None:
     """Return when a violation was first observed. If its time is unknown, return the end of the run."""
     result = run.result
+    if (step := failed_step(run)) is not None:
+        return ended_s(step)
     if not result.convicted_by:
         return None
     moments_s = [entry.at_s for entry in _violation_entries(run) if entry.kind == "violation"]
@@ -134,12 +140,12 @@ def _frames(
     windows += [window for found in run.result.degradation.values() for window in found.windows]
     edges_s = {at_s for window in windows for at_s in (window.start_s, window.end_s)}
     edges_s |= {violated_s} if violated_s is not None else set()
-    seen = Observations(run.result.nodes, is_sparse=False, system=run.result.system)
+    seen = Observations(run.result.nodes, is_sparse=False, system=run.result.system, unused=added_nodes(run.events))
     program = load_balancer(run.result)
-    events: list[Event] = events_of(run)[::-1]
+    events: list[Event] = sorted(events_of(run), key=ended_s)[::-1]
     drawn, version = None, -1
-    for at_s in sorted({span.start_s, *edges_s, *(event.at_s for event in events if event.at_s > span.start_s)}):
-        while events and events[-1].at_s <= at_s:
+    for at_s in sorted({span.start_s, *edges_s, *(ended_s(one) for one in events if ended_s(one) > span.start_s)}):
+        while events and ended_s(events[-1]) <= at_s:
             seen.event(events.pop())
         entries += seen.entries
         seen.entries.clear()
@@ -240,11 +246,12 @@ def _page(run: Run, span: Span, entries: Sequence[Entry], recording: _Recording,
 def _contents(run: Run, span: Span, entries: Sequence[Entry]) -> dict[str, Markup]:
     """The parts that do not change. The script covers what has not happened yet."""
     groups = {group.heading: group for group in lane_groups(run)}
-    clients = groups.pop("Clients", None)
+    clients, steps = groups.pop("Clients", None), steps_of(run.events)
     lanes = [_client_lane(run, lane, span) for lane in clients.lanes] if clients is not None else []
     return {
         "clients": view.timeline(run.result.faults, span, *lanes),
-        "events": view.events(entries, span),
+        "steps": fragment([el("h2", "Steps")] if steps else [], [step_record(one, span) for one in steps]),
+        "events": event_list(entries, span),
         "components": view.timeline(run.result.faults, span, *(draw_group(group, span) for group in groups.values())),
     }
 

@@ -5,8 +5,9 @@ It has no verdict. The clients of the live view keep no history, so the checkers
 
 from __future__ import annotations
 
-from ha.live import view
+from ha.live import steps, view
 from ha.live.availability import SPARSE_FLOOR_S
+from ha.live.events import events
 from ha.live.observations import HISTORY_S, Observations
 from ha.report.lanes import Span
 from ha.report.markup import asset, el, folded, page, section
@@ -18,11 +19,13 @@ _LEAD_S = 5.0
 
 
 def render(topology: Topology, seen: Observations, experiment: str, *, now_s: float, epoch_s: float) -> str:
-    """Return the page. There must be a fault. `experiment`: the file of `ha.live.saved`."""
-    start_s = max(seen.faults[0].injected_s - _LEAD_S, now_s - HISTORY_S)
+    """Return the page. There must be a fault or a step. `experiment`: the file of `ha.live.saved`."""
+    first_s = min([*(fault.injected_s for fault in seen.faults), *(step.at_s for step in seen.steps)])
+    start_s = max(first_s - _LEAD_S, now_s - HISTORY_S)
     span = Span(start_s, now_s, -(epoch_s % 60), epoch_s)
-    title = f"{plural(len(seen.faults), 'fault')} by hand on {topology.name}"
-    entries = [entry for entry in seen.entries if entry.at_s >= seen.faults[0].injected_s]
+    counts = [plural(len(found), noun) for noun, found in (("fault", seen.faults), ("step", seen.steps)) if found]
+    title = f"{' and '.join(counts)} by hand on {topology.name}"
+    entries = [entry for entry in seen.entries if entry.at_s >= first_s]
     body = el(
         "body",
         el(
@@ -34,7 +37,8 @@ def render(topology: Topology, seen: Observations, experiment: str, *, now_s: fl
             "main",
             section("What clients got", None, el("div", view.clients(seen, span, now_s), id="clients")),
             section("Timeline of every component", None, view.components(seen, span)),
-            section("What happened", None, view.events(entries, span, is_linked=False)),
+            steps.section(topology, seen, span, controls=False),
+            section("What happened", None, events(entries, span, is_linked=False)),
             section(
                 "Repeat it",
                 "This report shows availability only. A run also checks that no write is lost and no read is stale.",

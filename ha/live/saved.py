@@ -1,4 +1,4 @@
-"""Turns the manual faults of a cluster into an experiment that repeats them. Pure."""
+"""Turns the manual faults and steps of a cluster into an experiment that repeats them. Pure."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from math import inf
 
 from msgspec.structs import replace
 
+from ha.history import StepEvent
 from ha.history.result import FaultRecord
-from ha.spec import Experiment, Fault, Scenario, Topology, Workload
+from ha.spec import Experiment, Fault, Scenario, Step, Topology, Workload
 from ha.spec.faults import INSTANT
 from ha.spec.system_file import default_workloads
 from ha.spec.write import dump
@@ -33,25 +34,29 @@ def experiment(
     leaders: Mapping[int, str | None],
     *,
     now_s: float,
+    steps: Sequence[tuple[Step, StepEvent]] = (),
 ) -> str | None:
-    """A Scenario file with the same faults in the same order. None: there were none.
+    """A Scenario file with the same faults and steps in the same order. None: there were none.
 
-    `faults`, and the `leaders` before them, are by the index of their record. Faults without a victim are omitted.
+    `faults`, and the `leaders` before them, are by the index of their record. Faults without a victim are omitted, and
+    so are steps that failed.
     """
-    hit = [record for record in records if record.nodes]
-    if not hit:
+    hit, done = [record for record in records if record.nodes], [(step, end) for step, end in steps if end.is_done]
+    spans = [(one.injected_s, _ended_s(one, now_s)) for one in hit] + [(e.at_s, e.at_s + e.took_s) for _, e in done]
+    if not spans:
         return None
-    schedule = []
-    skipped_s = end_s = min(record.injected_s for record in hit) - _LEAD_S
+    skipped: dict[float, float] = {}
+    skipped_s = end_s = min(spans)[0] - _LEAD_S
+    for start_s, until_s in sorted(spans):
+        skipped[start_s] = skipped_s = skipped_s + max(0.0, start_s - end_s - _PAUSE_MAX_S)
+        end_s = max(end_s, until_s)
+    schedule, leader = [], "etcd-leader" if topology.system is None else "leader"
     for record in hit:
-        skipped_s += max(0.0, record.injected_s - end_s - _PAUSE_MAX_S)
-        end_s = max(end_s, record.injected_s if record.fault in INSTANT else record.undone_s or now_s)
-        leader = "etcd-leader" if topology.system is None else "leader"
-        fault = _portable(
-            faults[record.index], record, leader if record.nodes == [leaders.get(record.index)] else None, hit
-        )
-        schedule.append(_scheduled(fault, record, skipped_s, now_s))
-    end_s = max(fault.at_s + (fault.for_s or 0.0) for fault in schedule) + _LEAD_S
+        is_portable = record.nodes == [leaders.get(record.index)] and not done  # steps name nodes
+        fault = _portable(faults[record.index], record, leader if is_portable else None, hit)
+        schedule.append(_scheduled(fault, record, skipped[record.injected_s], now_s))
+    procedure = [replace(step, at_s=round(end.at_s - skipped[end.at_s], 1)) for step, end in done]
+    end_s = max([*(one.at_s + (one.for_s or 0.0) for one in schedule), *(step.at_s for step in procedure)]) + _LEAD_S
     return dump(
         Scenario(
             name=f"{topology.name}-by-hand",
@@ -63,11 +68,16 @@ def experiment(
                 duration_s=round(end_s, 1),
                 workloads=_clients(topology),
                 faults=schedule,
+                steps=procedure,
             ),
             world="real",
         ),
-        comment="These faults were injected by hand in the live view. Repeat them with: ha run FILE",
+        comment="This was done by hand in the live view. Repeat it with: ha run FILE",
     )
+
+
+def _ended_s(record: FaultRecord, now_s: float) -> float:
+    return record.injected_s if record.fault in INSTANT or record.is_permanent else record.undone_s or now_s
 
 
 def _clients(topology: Topology) -> list[Workload]:
@@ -95,5 +105,5 @@ def _portable(fault: Fault, record: FaultRecord, leader: str | None, others: Seq
 
 def _scheduled(fault: Fault, record: FaultRecord, begin_s: float, now_s: float) -> Fault:
     end_s = now_s if record.undone_s is None else record.undone_s
-    lasted_s = None if fault.fault in INSTANT else round(max(0.1, end_s - record.injected_s), 1)
+    lasted_s = None if fault.fault in INSTANT or fault.is_permanent else round(max(0.1, end_s - record.injected_s), 1)
     return replace(fault, at_s=round(record.injected_s - begin_s, 1), for_s=lasted_s)

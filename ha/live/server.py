@@ -9,8 +9,9 @@
     GET  /report      what they caused, as a page
     POST /faults      inject a fault; the body is a `ha.spec.Fault` in JSON
     POST /undo        undo the faults of one node, or of all
+    POST /steps       begin a step; the body is a `ha.live.steps.Action` in JSON, which cannot name a program
 
-Reading needs no credentials: the listener accepts only the same user and root. A fault needs the token, which
+Reading needs no credentials: the listener accepts only the same user and root. A change needs the token, which
 only the owner of the cluster can read. To keep out foreign web pages, the host name of every request must be a loopback
 address, and a page of another origin may only link to this one.
 
@@ -34,9 +35,10 @@ import trio
 from ha.cluster.ports import METRICS
 from ha.concurrency import background
 from ha.experiment.manual_faults import ManualFaults
+from ha.history import StepEvent
 from ha.history.result import SystemRecord
 from ha.http import Client, HttpError, Log, Request, Response, Send, StreamingResponse, serve
-from ha.live import report, view
+from ha.live import report, steps, view
 from ha.live.observations import HISTORY_S, Observations
 from ha.live.saved import experiment
 from ha.live.snapshot import snapshot
@@ -73,7 +75,7 @@ async def serve_page(
 ) -> None:
     """Serve the page of a cluster that stays up. See `ha.experiment.keep`. Errors are in the log ``clients/up.log``."""
     seen = Observations(running.supervisor.records(), is_sparse=True, system=SystemRecord.of(topology))
-    faults.on_event = seen.event
+    faults.on_event, seen.current_nodes = seen.event, running.supervisor.records
     server = Server(
         topology,
         seen,
@@ -174,15 +176,19 @@ class Server:
             state = (self._seen.version, view.block(now_s))
             if state != rendered:
                 rendered = state
-                self._parts = view.parts(self._topology, self._seen, now_s=now_s, epoch_s=self._epoch_s)
+                controls = self._faults is not None
+                self._parts = view.parts(
+                    self._topology, self._seen, now_s=now_s, epoch_s=self._epoch_s, controls=controls
+                )
                 self._rendered.set()
                 self._rendered = trio.Event()
             await trio.sleep(_RENDER_S)
 
     def _shows_fault(self) -> bool:
-        """Report whether a fault is on the timeline. It must still be there when the user returns from another tab."""
+        """Report whether a fault or step is on the timeline. It must stay there while the user is in another tab."""
         now_s = self._now_s()
-        return any(in_force_until_s(fault, now_s) > now_s - HISTORY_S for fault in self._seen.faults)
+        changes_s = [one.injected_s if one.is_permanent else in_force_until_s(one, now_s) for one in self._seen.faults]
+        return any(at_s > now_s - HISTORY_S for at_s in (*changes_s, *(step.at_s for step in self._seen.steps)))
 
     async def _stream(self, send: Send) -> None:
         sent: Mapping[str, Markup] = {}
@@ -238,7 +244,7 @@ class Server:
                 return await self._panel(request)
             case "GET", "/experiment" | "/report" if self._faults is not None:
                 return self._saved(request.path)
-            case "POST", "/faults" | "/undo" if self._faults is not None:
+            case "POST", "/faults" | "/undo" | "/steps" if self._faults is not None:
                 return self._refusal(request) or self._act(request, self._faults)
         return _text(404, "not found")
 
@@ -261,6 +267,8 @@ class Server:
                 if problems.found:
                     return _text(400, str(problems.found[0]))
                 self._nursery.start_soon(faults.run, fault)
+            elif request.path == "/steps":
+                return self._begin_step(msgspec.json.decode(request.body, type=steps.Action), faults)
             else:
                 node = msgspec.json.decode(request.body, type=_Undo).node
                 for record in self._seen.faults_in_force:
@@ -268,6 +276,14 @@ class Server:
                         faults.undo(record.index)
         except msgspec.MsgspecError as error:
             return _text(400, str(error))
+        return Response(202)
+
+    def _begin_step(self, action: steps.Action, faults: ManualFaults) -> Response:
+        if (problem := steps.problem(self._topology, action)) is not None:
+            return _text(400, problem)
+        if self._seen.running_step is not None:
+            return _text(409, "another step is running")
+        self._nursery.start_soon(faults.steps(self._topology).run, action.as_step())
         return Response(202)
 
     async def _panel(self, request: Request) -> Response:
@@ -293,7 +309,11 @@ class Server:
     def _saved(self, path: str) -> Response:
         assert self._faults is not None
         faults = [one.fault for one in self._faults.injected]
-        text = experiment(self._topology, faults, self._seen.faults, self._seen.leaders, now_s=self._now_s())
+        ended = [one for one in self._seen.steps if isinstance(one, StepEvent)]
+        done = [(self._faults.steps(self._topology).performed[one.index], one) for one in ended]
+        text = experiment(
+            self._topology, faults, self._seen.faults, self._seen.leaders, now_s=self._now_s(), steps=done
+        )
         if text is None:
             return _text(404, "no fault was injected yet")
         suffix, content_type = "yaml", "application/yaml"

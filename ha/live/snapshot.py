@@ -14,7 +14,8 @@ from ha.report.fault_text import victim_state
 from ha.report.leadership import NodeStatus, claims_text
 from ha.report.observed import LOAD_BALANCER
 from ha.report.progress import PHASES
-from ha.report.quorum import quorum_loss
+from ha.report.quorum import alarm_text, quorum_loss
+from ha.report.repair import step_title
 from ha.report.text import GROUPS, capitalized, degraded_requests, enumeration
 
 _ENTRIES = 20
@@ -108,12 +109,16 @@ def health(seen: Observations) -> Health:
     return _served(seen, hit)
 
 
-def _served(seen: Observations, hit: str) -> Health:
+def _served(seen: Observations, hit: str) -> Health:  # noqa: PLR0911  (a table)
     """The health of a cluster that serves its clients. `hit`: see `_victims`."""
+    if seen.alarms:
+        return Health("degraded", alarm_text(seen.alarms))
     if hit:
         return Health("degraded", f"Clients are served while {hit}", reason=_rivals(seen))
     if rivals := _rivals(seen):
         return Health("degraded", "Clients are served", reason=rivals)
+    if seen.running_step is not None:
+        return Health("degraded", f"Clients are served during a step: {step_title(seen.running_step)}")
     broken = _broken(seen)
     if broken:
         return Health("degraded", f"Clients are served. Recovering: {enumeration(broken, 'and')}")
@@ -125,8 +130,9 @@ def _served(seen: Observations, hit: str) -> Health:
 def _victims(seen: Observations) -> str:
     """The faults in force: ``worker-1 is down and etcd on etcd-2 is frozen``. Empty if there are none."""
     by_state: dict[str, set[str]] = {}
-    for fault in seen.faults_in_force:
-        by_state.setdefault(victim_state(fault.fault), set()).update(map(victim_name, fault.processes or fault.nodes))
+    hit = [(victim_state(one.fault), one.processes or one.nodes) for one in seen.faults_in_force]
+    for state, victims in [*hit, (victim_state("stop"), sorted(seen.stopped))]:
+        by_state.setdefault(state, set()).update(victim_name(one) for one in victims if one not in seen.absent)
     states = [
         f"{enumeration(sorted(names), 'and')} {'are' if len(names) > 1 else 'is'} {state}"
         for state, names in by_state.items()
@@ -151,7 +157,7 @@ def _reason(seen: Observations) -> str:
 def _kubernetes_reason(seen: Observations) -> str:
     if seen.is_halted(LOAD_BALANCER, LOAD_BALANCER):
         return ". The load balancer does not respond"
-    members = seen.members
+    members = {node: one for node, one in seen.members.items() if node not in seen.membership.learners}
     if not members:
         return ""
     responding = {node for node, member in members.items() if member.reachable}
@@ -159,7 +165,7 @@ def _kubernetes_reason(seen: Observations) -> str:
     if loss := quorum_loss(members, responding, seen.wiped if seen.leader is None else set()):
         return f". {loss}"
     if seen.leader is not None:
-        return ""
+        return f". {alarm_text(seen.alarms)}" if seen.alarms else ""
     hindered = {
         victim.removesuffix("/etcd")
         for fault in seen.faults_in_force
@@ -173,9 +179,9 @@ def _kubernetes_reason(seen: Observations) -> str:
 def _broken(seen: Observations) -> list[str]:
     """What is not healthy, in words."""
     broken = {f"etcd on {node}" for node, member in seen.members.items() if not member.reachable}
-    broken |= {f"the API server on {node}" for node, ready in seen.api_servers.items() if not ready}
-    broken |= {f"the API server on {node}" for node, up in seen.backends.items() if not up}
-    broken |= {f"Node {node}" for node, ready in seen.conditions.items() if ready != "True"}
+    unready = {node for node, is_ready in (*seen.api_servers.items(), *seen.backends.items()) if not is_ready}
+    broken |= {f"the API server on {node}" for node in unready.difference(seen.absent)}
+    broken |= {f"Node {node}" for node, ready in seen.conditions.items() if ready != "True" and node not in seen.absent}
     broken |= {node for node, status in seen.statuses.items() if status.ready is False}
     broken |= {f"the leader of {role}" for role, leaders in seen.claims.items() if not leaders}
     return sorted(broken)
@@ -184,6 +190,12 @@ def _broken(seen: Observations) -> list[str]:
 def _node(seen: Observations, node: NodeRecord) -> NodeState:
     faults = [fault for fault in seen.faults_in_force if node.name in fault.nodes]
     states = list(dict.fromkeys(victim_state(fault.fault) for fault in faults if not fault.processes))
+    if node.name in seen.absent:
+        return NodeState(
+            name=node.name, state=seen.absent[node.name], is_healthy=True, etcd="", api_server="", active=[], pods=None
+        )
+    if node.name in seen.lost or node.name in seen.stopped:
+        states = ["lost" if node.name in seen.lost else "stopped"]
     if not states and faults:  # only processes are hit
         states = ["degraded"]
     if not states and seen.conditions.get(node.name, "True") != "True":
@@ -216,8 +228,9 @@ def _clients(name: str, group: Group) -> Clients:
 def _etcd(seen: Observations, node: str) -> str:
     member = seen.members.get(node)
     if member is None:
-        return ""
-    return "no answer" if not member.reachable else "leader" if seen.leader == node else "follower"
+        return seen.membership.of_member(node)
+    role = "leader" if seen.leader == node else seen.membership.of_member(node) or "follower"
+    return role if member.reachable else "no answer"
 
 
 def api_server_state(seen: Observations, node: str) -> str:

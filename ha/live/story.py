@@ -15,19 +15,25 @@ from ha.history import (
     LeaderClaim,
     LeaseChange,
     MemberSample,
+    MembersChange,
     NodeCondition,
     NodeReady,
     ObserverChange,
     PodChange,
     ProcessRestart,
     ReadyChange,
+    Rollback,
+    StepBegin,
+    StepEvent,
 )
 from ha.history.result import DegradedWindow, FaultRecord, Restart, Window
 from ha.report.fault_text import victim_state
 from ha.report.lanes import holder_node
+from ha.report.quorum import alarm_text
+from ha.report.repair import step_progress
 from ha.report.text import GROUPS, capitalized, degradation, enumeration, restarts, seconds
 
-Kind: TypeAlias = Literal["fault", "undo", "good", "bad", "violation"]
+Kind: TypeAlias = Literal["fault", "undo", "step", "good", "bad", "violation"]
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,6 +76,24 @@ def describe(event: Event, before: Event | None) -> Entry | None:  # noqa: C901,
         case PodChange():
             return _pod(event, before)
     return None
+
+
+def describe_repair(
+    event: MembersChange | StepBegin | StepEvent | Rollback, before: MembersChange | None
+) -> Entry | None:
+    """What a step or its effect means. `before`: the previous list of members."""
+    match event:
+        case StepBegin():
+            return Entry(at_s=event.at_s, kind="step", text=capitalized(step_progress(event)))
+        case StepEvent():
+            text = capitalized(step_progress(event))
+            return Entry(at_s=event.at_s + event.took_s, kind="good" if event.is_done else "bad", text=text)
+        case Rollback():
+            return _entry(event, f"etcd discards every write after revision {event.kept_revision}", good=False)
+    if before is None or (before.voters, before.learners) == (event.voters, event.learners):
+        return None
+    learners = f"; without a vote: {', '.join(event.learners)}" if event.learners else ""
+    return _entry(event, f"The members of etcd are now {', '.join(event.voters)}{learners}", good=True)
 
 
 def describe_outages(ended: Sequence[tuple[str, Window]]) -> Entry | None:
@@ -118,7 +142,11 @@ def describe_fault(
         if is_system:
             role = " (the leader)" if event.nodes == [leader] else ""
         state = "killed" if is_crash(event) and event.fault == "kill" else victim_state(event.fault)
-        return Entry(at_s=event.at_s, kind="fault", text=f"{names}{role} {_are(victims)} {state}")
+        return Entry(
+            at_s=event.at_s,
+            kind="fault",
+            text=f"{names}{role} {_are(victims)} {state}{' for good' if event.is_permanent else ''}",
+        )
     if is_crash(event):
         return None
     remaining = {
@@ -161,6 +189,10 @@ def _member(event: MemberSample, before: Event | None) -> Entry | None:
     is_new = before is None or (before.leader, before.term) != (event.leader, event.term)
     if event.reachable and event.leader == event.member and is_new:
         return _entry(event, f"etcd elected {event.node} as its leader (term {event.term})", good=True)
+    if before is not None and before.reachable and event.reachable and before.alarms != event.alarms:
+        if event.leader != event.member:  # every member reports the same alarms
+            return None
+        return _entry(event, alarm_text(event.alarms) if event.alarms else "etcd has no alarm", good=not event.alarms)
     if before is not None and before.reachable != event.reachable:
         text = "responds again" if event.reachable else "does not respond"
         return _entry(event, f"The etcd member on {event.node} {text}", good=event.reachable)

@@ -12,11 +12,12 @@ import msgspec
 
 from ha.history import PodChange
 from ha.history.result import FaultRecord, NodeRecord, SystemRecord
+from ha.live import steps
 from ha.live.availability import Group
+from ha.live.events import events
 from ha.live.guide import Explanation, explain, explain_system, tour
 from ha.live.observations import HISTORY_S, Observations
 from ha.live.snapshot import api_server_state, health
-from ha.live.story import Entry
 from ha.report.fault_text import victim_state
 from ha.report.lanes import (
     Lane,
@@ -32,6 +33,7 @@ from ha.report.leadership import NodeStatus, claims_text
 from ha.report.markup import Markup, asset, el, folded, fragment
 from ha.report.markup import page as document
 from ha.report.observed import HALTING
+from ha.report.run_lanes import step_lanes
 from ha.report.text import GROUPS, degraded_requests, degraded_share, enumeration, plural, seconds
 from ha.report.timeline import axis, backdrop, draw_group, draw_lane, fault_bands
 from ha.report.topology import Chip, NodeLook, chip_look, draw, in_order
@@ -57,7 +59,9 @@ def block(now_s: float) -> int:
     return int(now_s // _BLOCK_S)
 
 
-def parts(topology: Topology, seen: Observations, *, now_s: float, epoch_s: float) -> dict[str, Markup]:
+def parts(
+    topology: Topology, seen: Observations, *, now_s: float, epoch_s: float, controls: bool = False
+) -> dict[str, Markup]:
     """The parts of the page that change, by the id of their element. `epoch_s`: the wall clock at time 0."""
     end_s = (block(now_s) + 1) * _BLOCK_S
     span = Span(end_s - _BLOCK_S - HISTORY_S, end_s, -(epoch_s % 60), epoch_s, VISIBLE_S)
@@ -65,6 +69,7 @@ def parts(topology: Topology, seen: Observations, *, now_s: float, epoch_s: floa
         "status": status(seen),
         "clients": clients(seen, span),
         "cluster": cluster(seen, engine_of(topology, "load_balancer").title),
+        "steps": steps.section(topology, seen, span, controls=controls),
         "events": events(seen.entries[-_ENTRIES_SHOWN:], span),
         "components": components(seen, span),
     }
@@ -134,9 +139,8 @@ def _figure(group: Group, now_s: float | None) -> Markup:
 
 def components(seen: Observations, span: Span) -> Markup:
     groups = [group for group in component_lanes(seen.history(), span, seen.faults) if group.lanes]
-    faults = [
-        draw_lane(lane, span) for lane in fault_lanes(seen.faults, span) if lane.segments[-1].end_s > span.start_s
-    ]
+    causes = [*fault_lanes(seen.faults, span), *step_lanes(seen.steps, span)]
+    faults = [draw_lane(lane, span) for lane in causes if lane.segments[-1].end_s > span.start_s]
     return timeline(seen.faults, span, *faults, *(draw_group(group, span) for group in groups))
 
 
@@ -181,9 +185,11 @@ def _look(seen: Observations, node: NodeRecord) -> NodeLook:
     faults = [fault for fault in seen.faults_in_force if node.name in fault.nodes]
     whole = [fault for fault in faults if not any(one.startswith(f"{node.name}/") for one in fault.processes)]
     hit = {one: victim_state(fault.fault) for fault in faults for one in fault.processes}
-    is_off = any(fault.fault in HALTING for fault in whole)
-    badges = list(dict.fromkeys(victim_state(fault.fault) for fault in whole))
-    if seen.conditions.get(node.name, "True") != "True":
+    hit |= dict.fromkeys(seen.stopped, "stopped")
+    state = seen.absent.get(node.name) or ("lost" if node.name in seen.lost else hit.get(node.name))
+    is_off = bool(state) or any(fault.fault in HALTING for fault in whole)
+    badges = [state] if state else list(dict.fromkeys(victim_state(fault.fault) for fault in whole))
+    if seen.conditions.get(node.name, "True") != "True" and node.name not in seen.absent:
         badges.append("NotReady")
     draw_chip = _chip if seen.system is None else _process_chip
     chips = [
@@ -194,6 +200,8 @@ def _look(seen: Observations, node: NodeRecord) -> NodeLook:
         chips += _pods(seen, node, is_off=is_off)
     is_cut = any("partition" in fault.fault for fault in whole) and any(node.name in link for link in seen.cut_links)
     state = "hit cut" if is_cut else "hit" if whole else ""
+    if node.name in seen.absent:
+        state = "absent"
     is_unready = seen.statuses.get(node.name, NodeStatus()).ready is False
     words = ", ".join([node.name, *(badges or ["degraded" if faults or is_unready else "healthy"])])
     return NodeLook(
@@ -223,7 +231,10 @@ def _chip(seen: Observations, node: NodeRecord, name: str, *, hit: str, is_off: 
     if hit and len(f"{name}: {hit}") <= _CHIP_LETTERS:
         label = f"{name}: {hit}"
     elif name == "etcd":
-        label = f"etcd {_STAR} leader" if seen.leader == node.name else "etcd"
+        role = ", ".join(
+            seen.members[node.name].alarms if node.name in seen.members else ()
+        ) or seen.membership.of_member(node.name)
+        label = (f"etcd {_STAR} leader" if seen.leader == node.name else "etcd") + (f": {role}" if role else "")
     elif seen.active.get(name) == node.name and not is_off:
         label = f"{name} {_STAR}"
     elif name == "kube-apiserver" and not is_off and not hit:
@@ -257,46 +268,6 @@ def _pods(seen: Observations, node: NodeRecord, *, is_off: bool) -> list[Chip]:
     return chips
 
 
-# -- events ------------------------------------------------------------------------------------------------
-
-
-def events(entries: Sequence[Entry], span: Span, *, is_linked: bool = True) -> Markup:
-    """Each cause with what followed from it.
-
-    `is_linked`: the page has a script. Then times lead to the timeline, and the latest cause is first.
-    """
-    causes: list[list[Entry]] = []
-    for entry in entries:
-        if not causes or entry.kind in ("fault", "undo"):
-            causes.append([])
-        causes[-1].append(entry)
-    if not causes:
-        return el("p", "Nothing has happened yet. Select a node and break it.", class_="note")
-    order = -1 if is_linked else 1
-    items = []
-    for first, *rest in causes[::order]:
-        if first.kind in ("fault", "undo"):
-            followed = [_entry(entry, f"+{seconds(entry.at_s - first.at_s)}", is_linked=is_linked) for entry in rest]
-            items.append(_entry(first, _clock(first, span), followed, is_linked=is_linked))
-        else:
-            items += [_entry(entry, _clock(entry, span), is_linked=is_linked) for entry in [first, *rest][::order]]
-    return el("ol", items, class_="events")
-
-
-def _entry(entry: Entry, when: str, followed: Sequence[Markup] = (), *, is_linked: bool) -> Markup:
-    time = el("time", when)
-    if is_linked:
-        time = el("button", time, type="button", data_moment=entry.at_s, title="Show on the timeline")
-    text = el("b" if entry.kind in ("fault", "undo") else "span", entry.text)
-    below = el("ol", followed) if followed else None
-    return el("li", time, " ", text, below, class_=f"e-{entry.kind}", data_at=entry.at_s)
-
-
-def _clock(entry: Entry, span: Span) -> str:
-    """The time of an entry, on the clock of the axis."""
-    return f"{entry.at_s - span.zero_s:.2f} s" if span.epoch_s is None else span.clock(entry.at_s)
-
-
 # -- one node or component ---------------------------------------------------------------------------------
 
 
@@ -317,6 +288,7 @@ def panel(
         about(node, component, seen.system),
         el("p", el("b", "Not ready: "), status.reason) if status.ready is False and status.reason else None,
         _controls(topology, seen, node, component) if controls and component in (None, *node.components) else None,
+        steps.node_buttons(topology, seen, node, component) if controls else None,
         fragment(el("h3", "See it in a terminal"), el("pre", command)) if controls and command else None,
         folded("Log", el("pre", log or "(empty)", class_="log", tabindex="0")) if log is not None else None,
         folded("Metrics", el("pre", metrics, tabindex="0"), class_="metrics") if metrics is not None else None,
@@ -342,9 +314,11 @@ def about(node: NodeRecord, component: str | None, system: SystemRecord | None =
     )
 
 
-def _controls(topology: Topology, seen: Observations, node: NodeRecord, component: str | None) -> Markup:
+def _controls(topology: Topology, seen: Observations, node: NodeRecord, component: str | None) -> Markup | None:
     """Buttons for the faults that can hit this part, or the one that ends them."""
-    if any(node.name in fault.nodes for fault in seen.faults_in_force):
+    if node.name in {*seen.lost, *seen.absent, *seen.stopped}:
+        return None
+    if any(node.name in fault.nodes and not fault.is_permanent for fault in seen.faults_in_force):
         undo = msgspec.json.encode({"node": node.name}).decode()
         return el("p", el("button", "Restore", type="button", data_undo=undo, class_="primary"), class_="buttons")
     part = component if component in node.components and node.role != "load-balancer" else None
@@ -354,6 +328,7 @@ def _controls(topology: Topology, seen: Observations, node: NodeRecord, componen
     faults = {
         "Kill": Fault(fault="kill", target=target, at_s=0.0),
         **({"Stop": Fault(fault="stop", target=target, at_s=0.0)} if part or seen.system else {}),
+        "Destroy": Fault(fault="kill", target=target, at_s=0.0, is_permanent=True),
         "Freeze": Fault(fault="pause", target=target, at_s=0.0),
         "Isolate": Fault(fault="partition", target=target, at_s=0.0),
         "Slow down": Fault(fault="delay", target=target, at_s=0.0, latency_s=_SLOW_S),
@@ -430,7 +405,7 @@ def main(
         below_clients,
         el(
             "div",
-            el("section", el("h2", "Cluster"), part("cluster")),
+            el("section", el("h2", "Cluster"), part("cluster"), part("steps")),
             el(
                 "aside",
                 el("section", "", id="panel", hidden="", aria_label="Selected part", class_="card"),
@@ -445,9 +420,9 @@ def main(
 
 
 def _tour(topology: Topology) -> Markup:
-    steps = tour(topology)
+    stops = tour(topology)
     shown = []
-    for number, step in enumerate(steps, start=1):
+    for number, step in enumerate(stops, start=1):
         action = None
         if step.label:
             what = (
@@ -457,7 +432,7 @@ def _tour(topology: Topology) -> Markup:
         shown.append(
             el(
                 "div",
-                el("p", f"Tour, step {number} of {len(steps)}", class_="note"),
+                el("p", f"Tour, step {number} of {len(stops)}", class_="note"),
                 el("h2", step.title),
                 el("p", step.text),
                 el("p", el("b", "Look for: "), step.look_for),

@@ -15,7 +15,7 @@ from ha.history.result import NodeRecord, SystemRecord
 from ha.live.observations import Observations
 from ha.live.server import PORT, Server
 from ha.spec import Scenario
-from ha.spec.targets import Targets
+from ha.spec.targets import Targets, added_nodes
 from ha.world import Listener as NetworkListener
 from ha.world.real.network import LoopbackNetwork
 
@@ -45,7 +45,11 @@ async def watch(
         NodeRecord(name=name, role=node.role, address="", components=list(node.components))
         for name, node in Targets.of(topology).nodes.items()
     ]
-    seen = Observations(nodes, is_sparse=False, system=SystemRecord.of(topology))
+    added = added_nodes(topology, scenario.experiment.steps)
+    for name, role in added.items():
+        like = next((node.components for node in nodes if node.role == role), ["etcd"])
+        nodes.append(NodeRecord(name=name, role=role, address="", components=like))
+    seen = Observations(nodes, is_sparse=False, system=SystemRecord.of(topology), unused=added)
     server = Server(topology, seen, title=scenario.name, logs=directory / "logs", now_s=now_s, wall_clock=time)
     port, connections = await _listen()
     on_ready(f"http://{_ADDRESS}:{port}/")

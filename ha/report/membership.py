@@ -14,14 +14,14 @@ _ADDING = frozenset(name for name, kind in STEP_KINDS.items() if kind.adds)
 
 
 class Membership:
-    """Follows the events of a cluster. `unused`: machines that steps will add."""
+    """Follows the events of a cluster. `unused`: machines that steps will add. `members`: those at the start."""
 
-    def __init__(self, unused: Iterable[str] = ()) -> None:
+    def __init__(self, unused: Iterable[str] = (), members: Iterable[str] = ()) -> None:
         self.unused = set(unused)
         self.learners: set[str] = set()
         self.former_members: set[str] = set()
         self.former_control_planes: set[str] = set()
-        self._members: set[str] = set()
+        self._members = set(members) - self.unused
 
     def event(self, event: Event) -> None:
         if isinstance(event, MembersChange):
@@ -34,7 +34,10 @@ class Membership:
         elif isinstance(event, StepEvent) and event.outcome == "ok":
             if event.step in _ADDING:
                 self.unused.difference_update(event.nodes)
-            if event.step == "add-control-plane":
+            if event.step == "add-member":  # the list of members may not be observed
+                self._members.update(event.nodes)
+                self.former_members.difference_update(event.nodes)
+            elif event.step == "add-control-plane":
                 self.former_control_planes.difference_update(event.nodes)
             elif event.step == "remove-control-plane":
                 self.former_control_planes.update(event.nodes)

@@ -21,3 +21,9 @@ def quorum_loss(members: Collection[str], responding: set[str], wiped: set[str])
     if silent := sorted(set(members) - responding):
         causes.append(f"{enumeration(silent, 'and')} {'do' if silent[1:] else 'does'} not respond")
     return f"etcd needs {needed} of its {plural(len(members), 'member')}; {'; '.join(causes)}"
+
+
+def alarm_text(alarms: Collection[str]) -> str:
+    """Return what the alarms of etcd mean for its clients."""
+    advice = ": its quota is full. Compact, defragment, then disarm the alarm" if "NOSPACE" in alarms else ""
+    return f"etcd refuses writes with the alarm {enumeration(sorted(alarms), 'and')}{advice}"

@@ -31,13 +31,15 @@ def sections(run: Run) -> Markup:
     """The sections about the steps and what they left behind. Those without content are left out."""
     steps, span, down = repair.steps_of(run.events), span_of(run), repair.down_components(run.result.down)
     return fragment(
-        section("Steps", "Times are those of the timeline.", *(_step(one, span) for one in steps)) if steps else None,
+        section("Steps", "Times are those of the timeline.", *(step_record(one, span) for one in steps))
+        if steps
+        else None,
         _loss(run.result, span),
         section("What stays down", None, el("ul", [el("li", one) for one in down])) if down else None,
     )
 
 
-def _step(step: StepEvent, span: Span) -> Markup:
+def step_record(step: StepEvent, span: Span) -> Markup:
     """A step that did not end as expected is open."""
     sign, words = repair.OUTCOMES[step.outcome]
     facts = [("began at", span.clock(step.at_s)), ("took", text.seconds(step.took_s))]

@@ -260,6 +260,7 @@ def manual_fault(topology: Topology, fault: Fault, report: Report) -> None:
         duration_s=1e9,
         workloads=[Workload(type="register")],
         faults=[fault],
+        steps=step_rules.adding_spares(topology),
     )
     if fault.source == _FROM_CLIENTS:
         report("from", "only a run has clients that a fault can reach", allowed="nodes")

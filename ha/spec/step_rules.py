@@ -240,3 +240,12 @@ def manual_step(topology: Topology, step: Step, report: Report) -> None:
     check_fields(step, "steps[0]", report_field)
     combination(topology, alone, report_field, added=spare_machines(topology, None))
     on_engine(topology, alone, report_field)
+
+
+def adding_spares(topology: Topology) -> list[Step]:
+    """Return steps that add every spare machine of ``ha up``. A manual fault may hit any of them."""
+    spares = spare_machines(topology, None).items()
+    return [
+        Step(step="add-member" if role == "etcd" else "add-control-plane", target=Target(select=name))
+        for name, role in spares
+    ]

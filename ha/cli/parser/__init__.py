@@ -9,11 +9,11 @@ import argparse
 
 import ha
 from ha.cli.parser import clusters, files, runs
-from ha.cli.parser.clusters import add_fault_arguments
+from ha.cli.parser.clusters import add_fault_arguments, add_step_arguments
 from ha.cli.parser.files import CHECK_BUDGET
 from ha.cli.parser.options import add_json
 
-__all__ = ["CHECK_BUDGET", "add_fault_arguments", "parser"]
+__all__ = ["CHECK_BUDGET", "add_fault_arguments", "add_step_arguments", "parser"]
 
 _EXAMPLES = """\
 examples:
@@ -22,6 +22,7 @@ examples:
   ha compare stacked-3 external-3                what each failure costs
   ha up stacked-3; ha status; ha down            a cluster for kubectl
   ha chaos pause etcd-leader --for 5s            inject a fault into it
+  ha step add-member --as learner                carry out a step of a repair
   ha fuzz stacked-3 --budget 60s                 search for bugs
   ha check history.jsonl                         check a recorded history
 """
@@ -36,6 +37,7 @@ _COMMANDS = (
     clusters.add_top,
     clusters.add_down,
     clusters.add_chaos,
+    clusters.add_step,
     runs.add_fuzz,
     runs.add_replay,
     files.add_check,

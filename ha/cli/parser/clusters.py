@@ -14,8 +14,10 @@ from ha.cli.parser.options import (
     add_real_options,
     duration,
     one_of,
+    positive,
 )
 from ha.spec.faults import FAULT_KINDS
+from ha.spec.steps import STEP_KINDS
 from ha.spec.vocabulary import (
     Component,
     Direction,
@@ -86,7 +88,9 @@ def add_chaos(commands: Commands) -> None:
         epilog="A target is a node, a role, etcd-leader (in a System: leader) and so on, as in experiments.",
     )
     parser.add_argument("--name", help="the cluster (default: the only one)")
-    parser.add_argument("--list", action=_ListFaults, nargs=0, help="show all faults, like 'ha list faults'")
+    parser.add_argument(
+        "--list", action=_List, nargs=0, const=FAULT_KINDS, help="show all faults, like 'ha list faults'"
+    )
     add_fault_arguments(parser, until="Ctrl-C")
     parser.add_argument("--detach", action="store_true", help="return at once; the fault lasts until --undo or --for")
     parser.add_argument(
@@ -101,6 +105,40 @@ def add_chaos(commands: Commands) -> None:
     parser.add_argument("--json", action="store_true", help="print each event as one line of JSON")
 
 
+def add_step(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "step",
+        help="carry out a step of a repair on a running cluster",
+        description="Carry out one step, wait for its effect, and print the evidence. Ctrl-C interrupts it. "
+        "Exit code: 0 done, 1 it failed or timed out, 2 bad input, 3 the cluster stopped.",
+        epilog="A target is a node, a role, etcd-leader, lost, survivors, new, learner and so on, as in experiments.",
+    )
+    parser.add_argument("--name", help="the cluster (default: the only one)")
+    parser.add_argument("--list", action=_List, nargs=0, const=STEP_KINDS, help="show all steps, like 'ha list steps'")
+    add_step_arguments(parser)
+    add_json(parser)
+
+
+def add_step_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments that describe a step."""
+    add = parser.add_argument
+    add("step", type=_step, choices=tuple(STEP_KINDS), metavar="STEP", help="see 'ha list steps'")
+    add("target", nargs="?", metavar="TARGET", help="the nodes on which it acts (default: that of the step)")
+    components = _Suggestions(get_args(Component))
+    add("--component", choices=components, metavar="NAME", help="stop, start, restart: only this process of each node")
+    add("--take", choices=("one", "minority", "majority", "all"), help="how many of the matching nodes")
+    add("--as", choices=("voter", "learner"), help="add-member: how the member joins (default: voter)")
+    add("--no-start", dest="start", action="store_const", const=False, help="add-member: only register the member")
+    add("--snapshot", metavar="NAME", help="save-snapshot, restore-snapshot: its name (default: the latest one)")
+    add("--bump-revision", type=positive, metavar="N", help="restore-snapshot: add this to the revision")
+    add("--bytes", type=positive, metavar="N", help="fill-store: how much to write (default: until the alarm)")
+    add("--binary", metavar="FILE", help="change-binary: the executable of etcd, or an installed version")
+    add("--run", metavar="COMMAND", help="run: the shell command")
+    add("--restores", metavar="FILE", help="run: the snapshot that the command puts back, relative to $SHARED")
+    add("--refused", metavar="TEXT", help="the step must fail, with this text in its error")
+    add("--timeout", type=duration, metavar="TIME", help="when to give up (default: the time to recover)")
+
+
 class _Undo(argparse.Action):
     """Makes FAULT and TARGET optional. With ``nargs="?"``, argparse would reject an option between the two."""
 
@@ -112,12 +150,12 @@ class _Undo(argparse.Action):
             action.required = False
 
 
-class _ListFaults(argparse.Action):
-    """Prints and exits like ``--help``, so that FAULT and TARGET stay required."""
+class _List(argparse.Action):
+    """Prints and exits like ``--help``, so that the other arguments stay required."""
 
     def __call__(self, parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
-        width = max(map(len, FAULT_KINDS))
-        print("\n".join(f"{name:{width}}  {kind.summary}" for name, kind in FAULT_KINDS.items()))
+        width = max(map(len, self.const))
+        print("\n".join(f"{name:{width}}  {kind.summary}" for name, kind in self.const.items()))
         parser.exit()
 
 
@@ -143,7 +181,7 @@ def add_fault_arguments(parser: argparse.ArgumentParser, *, until: str) -> None:
     parser.add_argument("--take", choices=("one", "minority", "majority", "all"), help="how many of the matching nodes")
     parser.add_argument("--direction", choices=get_args(Direction), help="partition, packet-loss: which traffic is hit")
     parser.add_argument("--from", dest="source", metavar="TARGET", help="link faults: the nodes at the other end")
-    parser.add_argument("--for", metavar="TIME", help=f"how long the fault lasts (default: until {until})")
+    parser.add_argument("--for", metavar="TIME", help=f"how long the fault lasts, or forever (default: until {until})")
     for name, meaning in _FAULT_FIELDS.items():
         faults = ", ".join(fault for fault, fields in FAULT_KINDS.items() if name in fields.required + fields.optional)
         parser.add_argument(f"--{name.replace('_', '-')}", dest=name, metavar=name.upper(), help=f"{faults}: {meaning}")
@@ -155,6 +193,10 @@ def _fault_number(text: str) -> str:
     if not re.fullmatch(r"all|[0-9]{1,9}", text):
         raise argparse.ArgumentTypeError(f"{text!r} is not the number of a fault, or 'all'")
     return text
+
+
+def _step(text: str) -> str:
+    return one_of("step", text, tuple(STEP_KINDS))
 
 
 def _fault(text: str) -> str:

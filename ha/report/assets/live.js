@@ -1,4 +1,4 @@
-// Shows the parts that the server sends, moves the timeline, and sends faults.
+// Shows the parts that the server sends, moves the timeline, and sends faults and steps.
 function takeToken() {
   const given = new URLSearchParams(location.hash.slice(1)).get("token");
   if (!given) return;
@@ -22,7 +22,7 @@ function connect() {
     receivedAt = performance.now();
     document.body.classList.remove("lost");
     for (const [id, html] of Object.entries(parts)) show(id, html);
-    if (parts.status || parts.cluster || parts.events) update();
+    if (parts.status || parts.cluster || parts.events || parts.steps) update();
     tick();
   };
   source.onerror = () => {
@@ -36,7 +36,7 @@ function connect() {
 
 // Update what depends on the state of the cluster.
 function update() {
-  const hit = document.querySelector("#cluster .hit"), hadFault = document.querySelector("#clients .band");
+  const hit = document.querySelector("#cluster .hit"), hadFault = document.querySelector("#clients .band, .step-record");
   document.querySelectorAll("[data-undo='{}']").forEach((b) => { b.disabled = isLost() || !hit; });
   document.querySelectorAll("[data-save]").forEach((b) => { b.disabled = isLost() || !hadFault; });
   document.querySelector(".pill").textContent = isLost() ? "○ offline" : "● live";
@@ -131,13 +131,14 @@ function turn(by) {
 document.addEventListener("click", (event) => {
   const target = event.target.closest("button");
   if (!target) return;
-  const { fault, undo, step, save, turn: by } = target.dataset;
+  const { fault, undo, step, repair, confirm: question, save, turn: by } = target.dataset;
   if (by) return turn(Number(by));
   if (event.detail > 1) return; // a double click would kill the next leader too
   if (fault || undo) queuedFault = null;
   if (fault && step) takeStep(fault);
   else if (fault) post("faults", fault);
   else if (undo) post("undo", undo);
+  else if (repair && (!question || confirm(question))) post("steps", repair);
   else if (save) Object.assign(document.createElement("a"), { href: save, download: "" }).click();
   else if (target.id === "open-tour") $("tour").hidden = false;
 });
