@@ -18,6 +18,7 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 from statistics import median_high
+from typing import TypeAlias
 
 import msgspec
 import numpy as np
@@ -55,6 +56,7 @@ _MACHINE_DOWN = 4 * _REPAIR_S / reliability.SECONDS_PER_YEAR
 """The probability that a machine is down. Assumed: it fails four times a year, and each repair takes four hours."""
 _GROUPS = ("write", "cached-read")
 """The operation groups of `reliability`."""
+_Runner: TypeAlias = Callable[[Session[Figures], Sequence[Batch]], None]
 
 
 def compare(
@@ -80,20 +82,7 @@ def compare(
         repeat=repeat,
         keep=keep,
     )
-    interrupted = False
-    try:
-        pending = [batch for batch in planned if not session.figures(batch.name)]
-        if spec.world == "real":
-            time = f"about {_minutes(pending)} min{', divided among the workers' if cluster else ''}"
-            listener.note(f"this takes {time}; after Ctrl-C, the same command continues")
-        _run_first_step(session, spec)
-        measure(session, pending)
-    except KeyboardInterrupt:
-        if not any(figures.runs or figures.undisturbed for figures in runners.finished(session)):
-            raise
-        interrupted = True
-    finally:
-        session.close()
+    interrupted = _measure(spec, session, planned, measure, is_distributed=bool(cluster))
     found = runners.finished(session)
     runs = [_relative_to(directory, run) for figures in found for run in figures.runs]
     if not interrupted:
@@ -134,9 +123,27 @@ def compare(
     )
 
 
-def _runner(
-    spec: Comparison, cluster: str
-) -> tuple[Machine, dict[str, str], Callable[[Session[Figures], Sequence[Batch]], None]]:
+def _measure(
+    spec: Comparison, session: Session[Figures], planned: Sequence[Batch], measure: _Runner, *, is_distributed: bool
+) -> bool:
+    """Run the batches that have no figures yet. Return whether Ctrl-C ended this after the first result."""
+    try:
+        pending = [batch for batch in planned if not session.figures(batch.name)]
+        if spec.world == "real":
+            time = f"about {_minutes(pending)} min{', divided among the workers' if is_distributed else ''}"
+            session.listener.note(f"this takes {time}; after Ctrl-C, the same command continues")
+        _run_first_step(session, spec)
+        measure(session, pending)
+    except KeyboardInterrupt:
+        if not any(figures.runs or figures.undisturbed for figures in runners.finished(session)):
+            raise
+        return True
+    finally:
+        session.close()
+    return False
+
+
+def _runner(spec: Comparison, cluster: str) -> tuple[Machine, dict[str, str], _Runner]:
     """Return the machine that runs the batches, its versions for the first topology, and the function that does it."""
     if cluster and spec.world == "real":
         machine, found = runners.inspect_worker(cluster, spec.shapes)

@@ -81,7 +81,7 @@ def advice(result: ComparisonResult) -> list[str]:
     """
     if result.of_systems:
         return conclusions(result)
-    if len(result.topologies) != 2 or result.interrupted or not result.rows:
+    if len(result.topologies) != 2 or result.interrupted or (result.repairs and not result.rows):
         return []
     small, large = sorted(result.topologies, key=lambda one: one.control_machines)
     if small.control_machines == large.control_machines:

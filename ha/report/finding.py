@@ -11,7 +11,7 @@ from math import inf
 from typing import NamedTuple, TypeAlias
 
 from ha.check.availability import FLOOR_S, PAUSE_S
-from ha.check.causes import causes, in_force, measured_operations
+from ha.check.causes import causes, in_force, measured_operations, step_causes
 from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, split_by_group
 from ha.history import BackendChange, ComponentExit, LeaderClaim, MemberSample, NodeCondition, NodeReady, Operation
@@ -240,9 +240,8 @@ def _incidents(run: Run) -> _Incidents:
 
 def _unexplained(run: Run, incident: _Incident) -> str:
     """``writes stopped for 648 ms, 1.25 s after the fault began, during an etcd election``."""
-    for step in repair.steps_of(run.events):
-        if step.step != "wait" and step.at_s - FLOOR_S <= incident.window.start_s <= step.at_s + step.took_s + FLOOR_S:
-            return f"{incident}, during {repair.step_name(step)}"
+    if steps := step_causes(run, incident.group, incident.window):
+        return f"{incident}, after {repair.step_name(steps[0])} began"
     start_s, article = incident.window.start_s, "the" if len(run.result.faults) == 1 else "a"
     spans = [in_force(fault) for fault in run.result.faults if fault.nodes]
     moments = [(span.start_s, "began") for span in spans] + [(span.end_s, "ended") for span in spans]

@@ -2,7 +2,7 @@
 
 A failed check is a failure. A check that could not be measured is an error, and so is a fault without evidence: a run
 that proves nothing must not look green. Where the experiment expects a violation, that case decides, and failures of
-the others are skipped.
+the others are skipped. So are the checks that need a cluster which stays down as expected.
 """
 
 from __future__ import annotations
@@ -85,9 +85,10 @@ def _properties(suite: ET.Element, result: Result) -> None:
 def _cases(result: Result) -> Iterator[_Case]:
     for name, _, held in expected_violation(result):
         yield _Case("claims", name, *_outcome(held, result.reason))
+    is_expected = result.expected_conviction or (result.down and result.verdict == "pass")
     for case in _always(result):
         problem = case.failure or case.error
-        yield _Case(case.group, case.name, skipped=problem) if result.expected_conviction and problem else case
+        yield _Case(case.group, case.name, skipped=problem) if is_expected and problem else case
 
 
 def _always(result: Result) -> Iterator[_Case]:

@@ -92,6 +92,8 @@ def lost_count(loss: Loss) -> str:
 def gone(loss: Loss) -> str:
     """``214 acknowledged writes are gone``."""
     number = lost_count(loss)
+    if not loss.is_verified and not loss.writes:
+        return "it is unknown which writes are gone"
     if number in ("0", "1"):
         return f"{'no' if number == '0' else '1'} acknowledged write is gone"
     return f"{number} acknowledged writes are gone"
