@@ -1,4 +1,4 @@
-"""Monitors of consensus: elections, commits, disks and reads."""
+"""Monitors of consensus: elections, commits, configurations, disks and reads."""
 # ruff: noqa: SLF001  (monitors read private state)
 
 from __future__ import annotations
@@ -7,13 +7,16 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from math import inf
 from typing import NamedTuple, TypeAlias, cast
+from weakref import WeakKeyDictionary
 
 import trio
 
 from ha.cluster.monitors.base import Call, Monitor, Patch, T, after, around, before
 from ha.cluster.monitors.ledger import Ledger
+from ha.cluster.monitors.raft_history import RaftHistory, Synced, is_majority
 from ha.etcd.service import EtcdService
-from ha.raft import JournalCorruptError
+from ha.raft import Configuration, JournalCorruptError
+from ha.raft.configuration import CONFIGURATION, decode_configuration
 from ha.raft.core import RaftCore
 from ha.raft.journal import Journal
 from ha.raft.messages import Append, Appended, Heartbeat, Message, RequestVote, SnapshotChunk, SnapshotReceived, Vote
@@ -27,110 +30,137 @@ from ha.world.sim.disk import SimFile
 _ReadIndexes: TypeAlias = list[tuple[object, int | None]]
 
 
-class _Synced(NamedTuple):
-    """What a member must not forget. `committed`: the last committed entry on its disk."""
-
-    term: int = 0
-    vote: str | None = None
-    committed: int = 0
-
-
 class RaftMonitor(Monitor):
-    """Compares the members with each other, and with their disks."""
+    """Compares the members of each history with each other, and with their disks."""
 
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)
         self._replicas: dict[str, Replica] = {}
-        self._sessions: dict[str, int] = {}
-        """The last incarnation that each member has synced and used."""
-        self._leaders: dict[int, str] = {}
-        """The leader of each term."""
-        self._commit_index = 0
-        self._committed: dict[int, int] = {}
-        """The term of each committed index."""
-        self._holders: defaultdict[tuple[int, int], set[str]] = defaultdict(set)
-        """The voters that have synced an entry, by index and term."""
-        self._synced: defaultdict[str, _Synced] = defaultdict(_Synced)
+        self._histories: dict[tuple[int, int], RaftHistory] = {}
+        self._has_changes = False
+        self._journals: dict[str, tuple[Journal, RaftHistory]] = {}
+        """What each node has synced last."""
         self._checked_files: dict[str, SimFile] = {}
-        self._heard_leader_s: dict[str, float] = {}
-        self._votes: defaultdict[tuple[str, int], set[str]] = defaultdict(set)
-        """The voters, by candidate and term."""
 
     def patches(self) -> list[Patch]:
         return [
-            after(Replica, "_take_turn", self._check_turn),
+            around(Replica, "_take_turn", self._watch_turn),
             before(Replica, "_send_all", self._check_messages),
             after(RaftCore, "step", self._note_message),  # a snapshot may admit a newcomer, which responds as a voter
+            before(Journal, "append", self._note_entry),
             before(Journal, "truncate", self._note_truncation),
             around(Journal, "sync", self._check_sync),
             around(Replica, "read_barrier", self._check_read),
             around(EtcdService, "lease_keep_alive", self._check_read),
         ]
 
-    # ---- elections and commits
+    def _history(self, journal: Journal, *, begins_again: bool = False) -> RaftHistory:
+        assert journal.origin is not None
+        key = journal.origin.configuration.cluster_id, journal.origin.history
+        if begins_again or key not in self._histories:
+            self._histories[key] = RaftHistory(journal.snapshot.index if key[1] and journal.snapshot else 0)
+        return self._histories[key]
 
-    def _check_turn(self, node: str, replica: Replica, core: RaftCore) -> None:
-        if not core._peers:
-            return
+    # ---- elections, commits and configurations
+
+    def _watch_turn(self, call: Callable[[], None], replica: Replica, core: RaftCore) -> None:
+        last_index = core.journal.last_index
+        call()
+        if (node := current_node()) is not None and (core._peers or core.configurations.latest.index):
+            self._check_turn(node, replica, core, min(last_index, core.journal.last_index))
+
+    def _check_turn(self, node: str, replica: Replica, core: RaftCore, last_index: int) -> None:
+        """`last_index`: the end of the log before the turn. A leader appends only after it has decided."""
+        history, journal = self._history(core.journal), core.journal
         if self._replicas.get(node) is not replica:
-            self._replicas[node] = replica
-            if 0 < replica._proposals.incarnation <= self._sessions.get(node, 0):
+            if replica._proposals.incarnation and replica._proposals.incarnation <= history.sessions.get(core.name, 0):
                 self._report(f"{node} reused an old session after a restart")
-        if core.is_leader and self._leaders.get(core.term) != node:
-            self._check_elected(node, core)
+            self._replicas[node] = replica
+        in_force = history.configuration(journal, last_index)
+        if core.is_leader and history.leaders.get(core.term) != core.name:
+            self._check_elected(node, core, history, in_force)
+        if self._has_changes:
+            self._check_configuration(node, core, history, last_index)
         index = core.commit_index
-        if index <= core.journal.first_index:
+        if index <= journal.first_index:
             return
-        term = core.journal.term_at(index)
-        if index > self._commit_index:
-            self._check_commit(node, core, index, term)
-        elif self._committed.get(index, term) != term:
-            self._report(f"{node} committed entry {index} with term {term}, expected term {self._committed[index]}")
+        term = journal.term_at(index)
+        if index > history.commit_index:
+            self._check_commit(node, core, history, in_force)
+        elif history.committed.get(index, term) != term:
+            self._report(f"{node} committed entry {index} with term {term}, expected term {history.committed[index]}")
 
-    def _check_elected(self, node: str, core: RaftCore) -> None:
+    def _check_elected(self, node: str, core: RaftCore, history: RaftHistory, in_force: Configuration) -> None:
         """Election safety and leader completeness (Raft paper, figure 3)."""
-        if (other := self._leaders.setdefault(core.term, node)) != node:
+        if (other := history.leaders.setdefault(core.term, core.name)) != core.name:
             self._report(f"{other} and {node} both lead in term {core.term}")
-        if 2 * len(self._votes[node, core.term] | {node}) <= len(core._peers) + 1:
+        if not is_majority(history.votes[core.name, core.term] | {core.name}, in_force):
             self._report(f"{node} leads in term {core.term} without the votes of a majority")
-        index = self._commit_index
-        if self._committed.get(index, inf) < core.term and not self._holds(core.journal, index):
+        if (server := in_force.find(core.name)) is not None and server.suffrage != "voter":
+            self._report(f"{node} leads in term {core.term}, but is a learner")
+        index = history.commit_index
+        if history.committed.get(index, inf) < core.term and not history.holds(core.journal, index):
             self._report(f"{node} became leader of term {core.term} but lacks committed entry {index}")
         others = any(one is not self._replicas[node] and one.status.role == "leader" for one in self._replicas.values())
         self._note("two leaders" if others else "new leader", node)
 
-    def _holds(self, journal: Journal, index: int) -> bool:
-        """Report whether a journal has this committed entry."""
-        if index <= journal.first_index:
-            return True
-        return index <= journal.last_index and journal.term_at(index) == self._committed.get(index)
-
-    def _check_commit(self, node: str, core: RaftCore, index: int, term: int) -> None:
+    def _check_commit(self, node: str, core: RaftCore, history: RaftHistory, in_force: Configuration) -> None:
         """A leader commits an entry only if it has the current term and a quorum has synced it (paper 5.4.2)."""
-        holders = self._holders[index, term]
-        if term != core.term or self._leaders.get(term) != node:
+        journal, index = core.journal, core.commit_index
+        term = journal.term_at(index)
+        holders = history.holders[index, term]
+        is_own_election = in_force.voters == [core.name] and index == core.first_index_of_term  # in one turn
+        if term != core.term or history.leaders.get(term) != core.name:
             self._report(f"{node} committed entry {index} first, but is not the current leader of its term {term}")
-        elif 2 * len(holders) <= len(core._peers) + 1:
-            synced = ", ".join(sorted(holders)) or "no member"
-            self._report(f"{node} committed entry {index} without a majority: {synced} had synced it")
-        for new in range(max(self._commit_index + 1, core.journal.first_index), index + 1):
-            self._committed[new] = core.journal.term_at(new)
-        self._commit_index = index
+        elif not (is_majority(holders, in_force) or is_own_election):
+            synced, voters = ", ".join(sorted(holders)) or "no member", ", ".join(in_force.voters)
+            self._report(f"{node} committed entry {index} without a majority of {voters}: {synced} had synced it")
+        for new in range(max(history.commit_index + 1, journal.first_index), index + 1):
+            history.committed[new] = journal.term_at(new)
+        history.commit_index = index
+        history.committed_configuration = history.configuration(journal, index).index
+
+    def _note_entry(self, _node: str, journal: Journal, command: bytes, index: int, term: int) -> None:
+        if command[:1] == CONFIGURATION:
+            self._has_changes = True
+            self._history(journal).configurations[index, term] = decode_configuration(command)
+        elif self._has_changes:  # the only voter may use a term again that it had not synced
+            self._history(journal).configurations.pop((index, term), None)
+
+    def _check_configuration(self, node: str, core: RaftCore, history: RaftHistory, last_index: int) -> None:
+        """A member uses the latest configuration in its log. A leader changes one voter at a time (thesis 4.1)."""
+        journal = core.journal
+        latest = history.configuration(journal, journal.last_index)
+        if core.configurations.latest.index != latest.index:
+            self._report(f"{node} does not use the latest configuration in its log, which is entry {latest.index}")
+        if not core.is_leader or latest.index <= last_index or (latest.index, core.term) not in history.configurations:
+            return
+        previous = history.configuration(journal, latest.index - 1)
+        if previous.index > core.commit_index:
+            self._report(f"{node} changed the members again before entry {previous.index} was committed")
+        elif journal.term_at(core.commit_index) != core.term:
+            self._report(f"{node} changed the members before it committed an entry of its term {core.term}")
+        elif len(set(previous.voters) ^ set(latest.voters)) > 1:
+            self._report(f"{node} changed several voters at once in entry {latest.index}")
 
     def _check_messages(self, node: str, replica: Replica, messages: Sequence[tuple[str, Message]]) -> None:
-        if replica._core is not None and not replica._core.journal.is_dirty:
-            self._sessions[node] = replica._proposals.incarnation
+        core = replica._core
+        assert core is not None
+        history = self._history(core.journal)
+        if not core.journal.is_dirty and self._replicas.get(node) is replica:
+            history.sessions[core.name] = replica._proposals.incarnation
         for peer, message in messages:
             if type(message) is Vote:
                 self._note("election", node)
-                self._votes[peer, message.term].add(node)
-                synced = self._synced[node]
+                history.votes[peer, message.term].add(core.name)
+                synced = history.synced[core.name]
                 if synced.term <= message.term and (synced.term, synced.vote) != (message.term, peer):
                     self._report(
                         f"{node} voted for {peer} in term {message.term} before syncing the vote, or as a newcomer"
                     )
             elif type(message) is SnapshotChunk and message.offset == 0:
-                self._note("snapshot in flight", peer)
+                server = core.configurations.latest.find(peer)
+                self._note("snapshot in flight", server.label if server is not None and server.label else node)
 
     # ---- disks
 
@@ -153,7 +183,7 @@ class RaftMonitor(Monitor):
                     recovered._replay(record)
         except JournalCorruptError as error:
             self._report(f"{node} wrote a journal that it could not recover: {error}")
-        for part in ("entries", "term", "vote", "incarnation", "is_newcomer"):
+        for part in ("entries", "term", "vote", "incarnation", "is_newcomer", "origin", "first_disks"):
             if getattr(recovered, part) != getattr(journal, part):
                 self._report(f"the journal of {node} differs between memory and disk: {part}")
 
@@ -163,39 +193,54 @@ class RaftMonitor(Monitor):
 
     def _check_synced(self, node: str, journal: Journal) -> None:
         """A voter never forgets its term, its vote or a committed entry, not even in a restart."""
+        assert journal.origin is not None
+        name, history = journal.origin.name, self._history(journal)
+        if not journal.incarnation:  # a restore. The same snapshot may be restored again.
+            self._history(journal, begins_again=name in history.restored).restored.add(name)
+            return
+        last_journal, abandoned = self._journals.get(node, (None, history))
+        self._journals[node] = journal, history
+        is_forced = last_journal is journal and abandoned is not history
+        if is_forced and not abandoned.holds(journal, abandoned.synced[name].committed):
+            self._report(f"{node} forced a new cluster without the committed entries that it had synced")
         if journal.is_newcomer:
-            if self._synced.pop(node, None) is not None:
+            if history.synced.pop(name, None) is not None:
                 self._note("disk replaced", node)
             return
-        known = self._synced[node]
+        known = history.synced[name]
         if journal.term < known.term or (journal.term == known.term and known.vote not in (None, journal.vote)):
             self._report(f"{node} forgot term {known.term} or its vote in that term")
-        if not self._holds(journal, known.committed):
+        if not history.holds(journal, known.committed):
             self._report(f"{node} lost the committed entry {known.committed}, which it had synced")
-        index = min(self._commit_index, journal.last_index)
-        committed = index if self._holds(journal, index) else known.committed
-        self._synced[node] = _Synced(journal.term, journal.vote, committed)
+        index = min(history.commit_index, journal.last_index)
+        committed = index if history.holds(journal, index) else known.committed
+        history.synced[name] = Synced(journal.term, journal.vote, committed)
         for _, index, term in reversed(journal.entries):
-            if index <= self._commit_index:
+            if index <= history.commit_index:
                 break
-            self._holders[index, term].add(node)
+            history.holders[index, term].add(name)
 
     # ---- reads
 
-    def _note_message(self, node: str, core: RaftCore, _peer: str, message: Message) -> None:
+    def _note_message(self, _node: str, core: RaftCore, _peer: str, message: Message) -> None:
         if type(message) in (Append, Heartbeat, SnapshotChunk) and not core.is_newcomer:
-            self._heard_leader_s[node] = trio.current_time()
+            self._history(core.journal).heard_leader_s[core.name] = trio.current_time()
 
-    async def _check_read(self, call: Call[T], *_: object) -> T:
+    async def _check_read(self, call: Call[T], server: Replica | EtcdService, *_: object) -> T:
         """Reads and lease renewals wait for all earlier commits and a new round of heartbeats (Raft thesis, 6.4)."""
-        begun_s, index = trio.current_time(), self._commit_index
+        replica = server._replica if isinstance(server, EtcdService) else server
+        if not isinstance(replica, Replica) or (core := replica._core) is None or core.journal.origin is None:
+            return await call()
+        history = self._history(core.journal)
+        begun_s, index, since = trio.current_time(), history.commit_index, history.committed_configuration
         result = await call()
-        node = current_node()
-        if node in self._replicas:
-            applied, members = self._replicas[node].status.applied_index, len(self._replicas[node]._peers)
-            if applied < index:
-                self._report(f"{node} served a stale request: applied index {applied}, commit index {index}")
-            elif sum(at_s >= begun_s for at_s in self._heard_leader_s.values()) < members // 2:
+        if (node := current_node()) is not None:
+            heard = {name for name, at_s in history.heard_leader_s.items() if at_s >= begun_s}
+            known = (core.journal.origin.configuration, *history.configurations.values())
+            voters = [one.voters for one in known if one.index >= since]
+            if core.applied_index < index:
+                self._report(f"{node} served a stale request: applied index {core.applied_index}, commit index {index}")
+            elif all(len(heard.intersection(names)) < len(names) // 2 for names in voters):
                 self._report(f"{node} served a request before a majority confirmed the leader")
         return result
 
@@ -214,8 +259,7 @@ class QuorumMonitor(Monitor):
 
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)
-        self._acknowledged: defaultdict[tuple[int, str], _Acknowledged] = defaultdict(_Acknowledged)
-        """What the leader has received from each voter, by term and voter."""
+        self._terms: WeakKeyDictionary[RaftCore, dict[int, defaultdict[str, _Acknowledged]]] = WeakKeyDictionary()
         self._reads: dict[tuple[str, object], int] = {}
         """The last broadcast before each read, by leader and token."""
 
@@ -225,6 +269,10 @@ class QuorumMonitor(Monitor):
             before(RaftCore, "read_index", self._note_read),
             around(RaftCore, "take_reads", self._check_reads),
         ]
+
+    def _acknowledged(self, core: RaftCore) -> defaultdict[str, _Acknowledged]:
+        """Return what a leader has received from each member in its term. Two histories may have the same terms."""
+        return self._terms.setdefault(core, {}).setdefault(core.term, defaultdict(_Acknowledged))
 
     def _check_step(self, call: Callable[[], None], core: RaftCore, peer: str, message: Message) -> None:
         committed, sent = core.commit_index, len(core.messages_after_sync)
@@ -240,15 +288,15 @@ class QuorumMonitor(Monitor):
 
     def _check_response(self, core: RaftCore, peer: str, response: Response) -> None:
         """A leader counts only what a voter has acknowledged in this term, with its current disk."""
-        sequence, index = self._acknowledged[core.term, peer]
+        sequence, index = self._acknowledged(core)[peer]
         if response.term == core.term:
             if isinstance(response, Appended):
                 index = max(index, response.match_index)
             elif isinstance(response, SnapshotReceived):
                 index = max(index, response.index)
             sequence, index = (0, 0) if response.newcomer_disk else (max(sequence, response.sequence), index)
-            self._acknowledged[core.term, peer] = _Acknowledged(sequence, index)
-        if core.match_index(peer) > index:
+            self._acknowledged(core)[peer] = _Acknowledged(sequence, index)
+        if peer in core.configurations.addresses and core.match_index(peer) > index:
             self._report(f"{core.name} counts entries that {peer} has not acknowledged as a voter in term {core.term}")
 
     def _note_read(self, _node: str, core: RaftCore, token: object) -> None:
@@ -261,8 +309,8 @@ class QuorumMonitor(Monitor):
             sequence = self._reads.pop((core.name, token), None)
             if index is None or sequence is None:
                 continue
-            voters = 1 + sum(self._acknowledged[core.term, peer].sequence > sequence for peer in core._peers)
-            if 2 * voters <= len(core._peers) + 1:
+            confirmed = {peer for peer, last in self._acknowledged(core).items() if last.sequence > sequence}
+            if not is_majority(confirmed | {core.name}, core.configurations.latest):
                 self._report(f"{core.name} confirmed a read index without a majority of voters")
             elif index >= core.journal.first_index and core.journal.term_at(index) != core.term:
                 self._report(f"{core.name} confirmed the read index {index}, which is from an earlier term")

@@ -2,25 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 import trio
 from msgspec.structs import replace
 
-from ha.etcd import errors
+from ha.cluster.monitors.ledger import Ledger
+from ha.cluster.monitors.raft import QuorumMonitor, RaftMonitor
+from ha.etcd import errors, member
 from ha.etcd.api import GrpcStatus, Member
 from ha.etcd.client import EtcdClient
 from ha.etcd.cluster_api import HEALTH_ELECTIONS
+from ha.etcd.data_directory import JOURNAL_DIRECTORY
 from ha.etcd.errors import EtcdError
-from ha.raft import JoinError
-from ha.world import Address
+from ha.etcd.machine import EtcdMachine
+from ha.mutants import planted
+from ha.raft import JoinError, Origin, found_cluster
+from ha.spec import MutantName
+from ha.system import Findings
+from ha.world import Address, Host
+from ha.world.sim.escape import patched
 from tests.fakes.world import FakeWorld
 from tests.simulation.etcd.cluster import client_of, configs, start_member
 
 pytestmark = pytest.mark.usefixtures("autojump_clock")
 both_behaviours = pytest.mark.parametrize("is_hardened", [True, False])
+
+
+class ReportedError(Exception):
+    """A monitor reported a violation."""
 
 
 class Operator:
@@ -51,13 +63,20 @@ class Operator:
             while name not in await self.members(names[0]):
                 await trio.sleep(0.1)
 
+    async def restore(self, host: Host, *, task_status: trio.TaskStatus[None]) -> None:
+        """Replace a member's journal by that of an empty store."""
+        origin = Origin(host.node, member._configuration(self.configs[host.node]))
+        await found_cluster(host, origin, EtcdMachine(), directory=JOURNAL_DIRECTORY)
+        task_status.started()
+        await trio.sleep_forever()
+
     async def members(self, at: str) -> dict[str, Member]:
-        return {member.name: member for member in await self.at(at).member_list()}
+        return {one.name: one for one in await self.at(at).member_list()}
 
     async def leader(self, at: str) -> str:
         await self.at(at).range(b"k")
         leader = (await self.at(at).status(self.address(at))).leader
-        return next(name for name, member in (await self.members(at)).items() if member.id == leader)
+        return next(name for name, one in (await self.members(at)).items() if one.id == leader)
 
     async def keys(self, at: str) -> list[bytes]:
         return [kv.key for kv in (await self.at(at).range(b"\0", b"\0")).kvs]
@@ -79,13 +98,18 @@ class Operator:
 
 
 @asynccontextmanager
-async def operated(names: str = "abc", **settings: object) -> AsyncIterator[Operator]:
-    async with FakeWorld(seed=1) as world:
-        operator = Operator(world, names, settings)
-        await operator.start(names)
-        await operator.wait_healthy()
-        await operator.at(names).put(b"first", b"")
-        yield operator
+async def operated(names: str = "abc", seed: int = 1, **settings: object) -> AsyncIterator[Operator]:
+    """Run a cluster under the monitors of consensus. Raises ReportedError if they report a violation."""
+    findings, ledger = Findings(lambda _sighting: None), Ledger()
+    with patched(RaftMonitor(findings, ledger).patches()), patched(QuorumMonitor(findings, ledger).patches()):
+        async with FakeWorld(seed=seed) as world:
+            operator = Operator(world, names, settings)
+            await operator.start(names)
+            await operator.wait_healthy()
+            await operator.at(names).put(b"first", b"")
+            yield operator
+    if findings.violations:
+        raise ReportedError(findings.violations[0])
 
 
 async def assert_refused(call: object, status: GrpcStatus) -> None:
@@ -101,7 +125,7 @@ async def test_a_dead_member_is_removed_before_its_replacement_is_added(*, is_ha
         await cluster.world.kill("c")
         await cluster.leader("a")
         await assert_refused(cluster.at("a").member_add(cluster.peer_url("d")), errors.UNHEALTHY)
-        assert [member.name for member in await cluster.at("a").member_remove(old.id)] == ["a", "b"]
+        assert [one.name for one in await cluster.at("a").member_remove(old.id)] == ["a", "b"]
         await assert_refused(cluster.at("a").member_remove(old.id), errors.MEMBER_NOT_FOUND)
         await assert_refused(cluster.at("a").member_add(cluster.peer_url("b")), errors.PEER_URL_EXISTS)
         await cluster.start("c")
@@ -130,7 +154,7 @@ async def test_a_learner_serves_little_until_it_is_promoted(*, is_hardened: bool
         await assert_refused(client.move_leader(cluster.address("a"), learner.id), errors.BAD_TRANSFEREE)
         assert (await cluster.at("b").range(b"first", serializable=True)).count == 1
         assert (await cluster.at("b").status(cluster.address("b"))).is_learner
-        assert not any(member.is_learner for member in await client.member_promote(learner.id))
+        assert not any(one.is_learner for one in await client.member_promote(learner.id))
         await assert_refused(client.member_promote(learner.id), errors.NOT_A_LEARNER)
         await client.move_leader(cluster.address("a"), learner.id)
         await assert_refused(client.move_leader(cluster.address("a"), learner.id), errors.NOT_LEADER)
@@ -226,3 +250,95 @@ async def test_the_stock_engine_refuses_changes() -> None:
     async with operated("ab", engine="pysyncobj-stock") as cluster:
         with pytest.raises(EtcdError, match="pysyncobj-stock cannot change its members"):
             await cluster.at("a").member_add(cluster.peer_url("c"))
+
+
+async def test_a_majority_of_restored_members_ignores_one_with_the_abandoned_history() -> None:
+    async with operated() as cluster:
+        for _ in range(2):  # the same state twice
+            for name in "ab":
+                await cluster.world.kill(name)
+            for name in "ab":
+                await cluster.world.start(name, cluster.restore, process="etcd")
+                await cluster.world.kill(name)
+            await cluster.start("ab")
+            await cluster.at("ab").put(b"second", b"")
+            assert await cluster.keys("a") == [b"second"]
+        await cluster.wait_healthy()
+        assert not (await cluster.at("c").status(cluster.address("c"))).leader
+        await cluster.world.kill("c")
+        await cluster.world.wipe("c")
+        await cluster.start("c")
+        await cluster.wait_healthy()
+        assert await cluster.keys("c") == [b"second"]
+
+
+async def _add_a_voter(cluster: Operator) -> None:
+    await cluster.at("a").member_add(cluster.peer_url("d"))
+
+
+async def _write_with_a_learner(cluster: Operator) -> None:
+    leader = await cluster.leader("a")
+    await cluster.at(leader).member_add(cluster.peer_url("d"), is_learner=True)
+    await cluster.join("d", "abcd")
+    cluster.world.partition([leader, "d"], "abc".replace(leader, ""))
+    with suppress(EtcdError):
+        await cluster.at(leader).put(b"k", b"")
+
+
+async def _remove_the_leader_without_a_follower(cluster: Operator) -> None:
+    leader = await cluster.leader("a")
+    await cluster.world.kill("abc".replace(leader, "")[0])
+    with suppress(EtcdError):
+        await cluster.at(leader).member_remove((await cluster.members(leader))[leader].id)
+
+
+async def _remove_during_an_election(cluster: Operator) -> None:
+    dead = (await cluster.members("a"))["c"].id
+    for name in "abc":
+        await cluster.world.kill(name)
+    await cluster.start("ab")
+    async with trio.open_nursery() as nursery:  # both ask, so that the new leader has a request at once
+        for name in "ab":
+            nursery.start_soon(_try_to_remove, cluster.at(name), dead)
+
+
+async def _try_to_remove(client: EtcdClient, member_id: int) -> None:
+    with suppress(EtcdError):
+        await client.member_remove(member_id)
+
+
+async def _restart_from_a_snapshot(cluster: Operator) -> None:
+    await cluster.at("a").member_add(cluster.peer_url("d"), is_learner=True)
+    for _ in range(12):
+        await cluster.at("a").put(b"k", b"")
+        await trio.sleep(0.1)
+    await cluster.world.kill("b")
+    await cluster.start("b")
+    await cluster.keys("b")
+
+
+async def _force_a_new_cluster(cluster: Operator) -> None:
+    await cluster.at("a").put(b"k", b"")
+    await cluster.world.kill("a")
+    await cluster.start("a", force_new_cluster=True)
+
+
+_EXPOSED_BY: dict[MutantName, tuple[Callable[[Operator], Awaitable[None]], str]] = {
+    "changes-overlap": (_add_a_voter, "changed the members again"),
+    "change-before-first-commit": (_remove_during_an_election, "before it committed an entry of its term"),
+    "learner-counted": (_write_with_a_learner, "without a majority"),
+    "removed-leader-counted": (_remove_the_leader_without_a_follower, "without a majority"),
+    "snapshot-forgets-members": (_restart_from_a_snapshot, "does not use the latest configuration"),
+    "forced-cluster-drops-log": (_force_a_new_cluster, "without the committed entries"),
+}
+
+
+@pytest.mark.parametrize("name", _EXPOSED_BY)
+async def test_the_monitors_report_a_procedure_only_with_a_mutant(name: MutantName) -> None:
+    procedure, reason = _EXPOSED_BY[name]
+    settings = {"strict_reconfig_check": False, "snapshot_every": 4 if "snapshot" in name else 1000}
+    async with operated(**settings) as cluster:
+        await procedure(cluster)
+    with planted(name), pytest.raises(ReportedError, match=reason):
+        async with operated(**settings) as cluster:
+            await procedure(cluster)
