@@ -24,7 +24,17 @@ from math import inf
 
 from ha.check.repair import is_step
 from ha.check.violation import Violation
-from ha.history import BudgetChange, DeploymentSample, Event, LeaseChange, NodeCondition, PodChange, PodRun, PodsRunning
+from ha.history import (
+    BudgetChange,
+    DeploymentSample,
+    Event,
+    LeaseChange,
+    NodeCondition,
+    PodChange,
+    PodRun,
+    PodsRunning,
+    Rollback,
+)
 from ha.history.result import FaultRecord, NodeRecord
 
 _NODE_FAULTS = ("kill", "stop", "pause", "wipe-disk")
@@ -70,6 +80,8 @@ def violations(
     """
     ordered = sorted(events, key=lambda event: event.at_s)
     parts = [sorted(part, key=lambda event: event.at_s) for part in by_epoch or [events]]
+    # The observer is a watcher too: after a rollback it may miss the change that shows a replacement.
+    rollback_s = next((event.at_s for event in ordered if isinstance(event, Rollback)), inf)
     conditions = [event for event in ordered if isinstance(event, NodeCondition)]
     first_fault_s = 0.0 if has_hiccups else min((fault.injected_s for fault in faults), default=inf)
     return [
@@ -77,7 +89,7 @@ def violations(
         *(violation for part in parts for violation in _overcommitted([*conditions, *part], first_fault_s)),
         *_on_two_nodes(ordered),
         *_identities_run_twice(ordered),
-        *_not_replaced(ordered, faults, nodes, eviction),
+        *(one for one in _not_replaced(ordered, faults, nodes, eviction) if (one.at_s or 0.0) < rollback_s),
         *_incomplete(ordered),
     ]
 

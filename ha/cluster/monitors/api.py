@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import NamedTuple
 
-from ha.cluster.monitors.base import Call, Monitor, Patch, around, before
+from ha.cluster.monitors.base import Call, LedgerMonitor, Patch, around, before
 from ha.cluster.monitors.ledger import Ledger, object_of
 from ha.controlplane.apiserver.cache import WatchCache
 from ha.controlplane.apiserver.list_options import ListOptions
@@ -96,7 +96,7 @@ class _CheckedWatch:
         self._position = revision
 
 
-class ApiMonitor(Monitor):
+class ApiMonitor(LedgerMonitor):
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)
         self._pages: dict[tuple[_Collection, str], tuple[int, int]] = {}

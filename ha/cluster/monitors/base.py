@@ -48,6 +48,18 @@ class Monitor(ABC):
         self._findings.on_rare_state(Sighting(trio.current_time(), state, node))
 
 
+class LedgerMonitor(Monitor):
+    """Compares the view of a component with the ledger, until the first rollback.
+
+    After that a component may still see the abandoned history, which the ledger no longer has. `ha.check.abandoned`
+    decides whether it does so for too long.
+    """
+
+    def _report(self, reason: str) -> None:
+        if not self._ledger.epoch:
+            super()._report(reason)
+
+
 def before(owner: type, name: str, monitor: Callable[..., None]) -> Patch:
     """Return a patch that calls `monitor` before a method, with the node and the positional arguments."""
     original = getattr(owner, name)

@@ -13,7 +13,7 @@ from typing import cast
 
 import trio
 
-from ha.cluster.monitors.base import Call, Monitor, Patch, T, around, before
+from ha.cluster.monitors.base import Call, LedgerMonitor, Patch, T, around, before
 from ha.cluster.monitors.ledger import Ledger, object_of
 from ha.controlplane.controller_manager.node_lifecycle import NodeLifecycleController
 from ha.controlplane.controller_manager.pod_owner import _EXPECTATION_TIMEOUT_S, PodOwnerController
@@ -28,7 +28,7 @@ from ha.kube.meta import controller_of, is_deleting, labels_of, name_of, object_
 from ha.system import Findings
 
 
-class ControllerMonitor(Monitor):
+class ControllerMonitor(LedgerMonitor):
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)
         self._managers: dict[KubeClient, Manager] = {}

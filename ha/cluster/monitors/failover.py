@@ -12,7 +12,7 @@ import trio
 
 from ha.balancer.backends import Backend, CheckResult, Pool
 from ha.balancer.balancer import _Balancer
-from ha.cluster.monitors.base import Call, Monitor, Patch, T, around, before
+from ha.cluster.monitors.base import Call, LedgerMonitor, Monitor, Patch, T, around, before
 from ha.cluster.monitors.ledger import Ledger, object_of
 from ha.controlplane.apiserver.health import Health
 from ha.http import Response
@@ -26,7 +26,7 @@ from ha.world.sim.host import SimHost
 _rank = ("down", "degraded", "up").index
 
 
-class TakeoverMonitor(Monitor):
+class TakeoverMonitor(LedgerMonitor):
     """A Lease changes its holder only after it has expired, and a candidate writes only while its Lease is valid."""
 
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
@@ -38,6 +38,8 @@ class TakeoverMonitor(Monitor):
         return [before(LeaderElector, "_observe", self._check_lease), around(KubeClient, "_call", self._check_request)]
 
     def _check_lease(self, node: str, elector: LeaderElector, lease: Object) -> None:
+        if self._ledger.epoch:
+            return
         electors = self._electors[elector._name]
         electors[node] = elector
         for name, one in electors.items():
@@ -60,7 +62,7 @@ class TakeoverMonitor(Monitor):
 
     async def _check_request(self, call: Call[T], client: KubeClient, method: str, *_: object, **_options: object) -> T:
         name, node = client._headers["user-agent"], current_node() or ""
-        elector = self._electors[name].get(node)
+        elector = None if self._ledger.epoch else self._electors[name].get(node)
         is_forbidden = method != "GET" and elector is not None and not self._has_valid_lease(elector)
         try:
             return await call()

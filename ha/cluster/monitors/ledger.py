@@ -21,6 +21,8 @@ _mod_revision = attrgetter("mod_revision")
 class Ledger:
     def __init__(self) -> None:
         self.revision = 1
+        self.epoch = 0
+        """How many rollbacks have replaced the history."""
         self.times_s: dict[int, float] = {}
         """When each revision was first applied."""
         self._keys: list[bytes] = []

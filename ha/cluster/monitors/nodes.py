@@ -6,7 +6,7 @@ Informers lag, so the monitor uses the view of each component, and checks it onl
 
 from __future__ import annotations
 
-from ha.cluster.monitors.base import Call, Monitor, Patch, after, around
+from ha.cluster.monitors.base import Call, LedgerMonitor, Patch, after, around
 from ha.cluster.monitors.ledger import Ledger
 from ha.kube.conditions import condition_status
 from ha.kube.informer import Informer
@@ -18,7 +18,7 @@ from ha.node.proxy.table import SERVICE_NAME, ServicePortName
 from ha.system import Findings
 
 
-class NodeMonitor(Monitor):
+class NodeMonitor(LedgerMonitor):
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)
         self._proxies: dict[Informer, Proxy] = {}
