@@ -6,7 +6,7 @@ It differs from the guide in three points:
 
 * The guide closes connections that are idle for 35 s. Upstream's clients never are, because they send an HTTP/2 ping
   after 30 s. Ours speak HTTP/1.1 and would lose healthy watches, so there is no such timeout.
-* Checks verify the certificate of the backend.
+* Checks verify the certificate of the backend, unless it is going to expire.
 * The first start waits for the API servers, as an operator can. Otherwise each would need `rise` checks to come up.
 
 Without `upstream`, it matches our hardened balancer as far as possible. A failed connection counts as a failed check
@@ -90,7 +90,8 @@ def configuration(config: BalancerConfig, address: str, subnet: str, stats_tls: 
     tls, up_interval_ms = "", interval_ms
     if config.check_tls is not None:
         # TLS 1.2 resumes sessions cheaply: see `ha.world.real.tls`.
-        tls = f" check-ssl ssl-max-ver TLSv1.2 verify required ca-file {quote(config.check_tls.authority)}"
+        verify = "none" if config.check_tls.accepts_expired else f"required ca-file {quote(config.check_tls.authority)}"
+        tls = f" check-ssl ssl-max-ver TLSv1.2 verify {verify}"
         up_interval_ms = max(interval_ms, timeout_ms)  # HAProxy also uses it as the timeout of the handshake
     if config.upstream:
         retries, balance = f"retries {RETRIES}\n    option redispatch", "roundrobin"

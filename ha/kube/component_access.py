@@ -7,7 +7,7 @@ metrics stay available while the control plane is down.
 from __future__ import annotations
 
 from ha.http import Handler, Request, Response, StreamingResponse, Tunnel
-from ha.world import Credentials, Identity
+from ha.world import EXPIRED, Credentials, Identity
 
 API_SERVER = Identity("kube-apiserver")
 ADMINISTRATORS = "system:masters"
@@ -21,7 +21,7 @@ def restricted(handler: Handler, tls: Credentials | None) -> Handler:
     async def handle(request: Request) -> Response | StreamingResponse | Tunnel:
         if request.path not in _PUBLIC_PATHS:
             identity = request.identity
-            if identity is None:
+            if identity is None or identity is EXPIRED:
                 return Response(401, b"Unauthorized\n", _TEXT)
             if identity != API_SERVER and ADMINISTRATORS not in identity.groups:
                 return Response(403, f"Forbidden (user={identity.user})\n".encode(), _TEXT)

@@ -50,10 +50,11 @@ from ha.world.disturbances import (
 )
 from ha.world.holds import HoldKind, Holds
 from ha.world.network import Address, CopyResult, Dialler, Listener, Network, Stream, with_tls
-from ha.world.tls import Authority, Credentials, Identity, url
+from ha.world.tls import EXPIRED, Authority, Credentials, Identity, url
 
 __all__ = [
     "CLIENTS",
+    "EXPIRED",
     "SIGNALS",
     "Address",
     "Authority",
@@ -364,6 +365,14 @@ class World(Protocol):
 
     def authority(self, name: str) -> Authority:
         """Create a certificate authority with a unique name, before any node boots. It ends with the world."""
+        ...
+
+    def wall_clock(self) -> float:
+        """Seconds since the epoch, on a clock that no fault affects."""
+        ...
+
+    def renew(self, credentials: Credentials, expires_at: int) -> None:
+        """Replace a certificate with one that expires at this `wall_clock` time. The credentials stay the same."""
         ...
 
     def client(

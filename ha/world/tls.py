@@ -2,6 +2,11 @@
 
 The real world encrypts (`ha.world.real.tls`). The simulated world applies the same rules of trust without any
 cryptography (`ha.world.sim.tls`), because keys and nonces would make it slow and unrepeatable.
+
+Each end checks the other's certificate in the handshake, by the wall clock of its own node. It checks only the end of
+the validity, as if the certificate had been issued long ago. So an open connection outlives its certificates. A
+listener that allows anonymous clients acts like kube-apiserver instead: it accepts the handshake, and the identity of
+the client is `EXPIRED` from the moment its certificate is.
 """
 
 from __future__ import annotations
@@ -19,6 +24,10 @@ class Identity(msgspec.Struct, frozen=True):
     groups: tuple[str, ...] = ()
 
 
+EXPIRED = Identity("")
+"""Stands for a client whose certificate has expired. No certificate has this subject."""
+
+
 class Credentials(msgspec.Struct, frozen=True, omit_defaults=True):
     """The authority that one end of a connection trusts, and the certificate that it presents, if any.
 
@@ -28,6 +37,14 @@ class Credentials(msgspec.Struct, frozen=True, omit_defaults=True):
     authority: str
     certificate: str = ""
     key: str = ""
+    reloads: bool = False
+    """Whether new connections use a renewed certificate. Otherwise a process keeps the one that it has used first."""
+    accepts_expired: bool = False
+    """Whether this end accepts an expired certificate of the other."""
+
+    def lenient(self) -> Credentials:
+        """Return the same credentials for a client that accepts an expired certificate."""
+        return msgspec.structs.replace(self, accepts_expired=True)
 
     def anonymous(self) -> Credentials:
         """Return the credentials of a client that trusts the same authority and presents no certificate."""

@@ -74,11 +74,33 @@ def sign_request(authority: Path, pem: bytes, lifetime_s: float) -> tuple[Identi
     )
     if not is_signed or len(users) != 1:
         raise ValueError("a certificate request needs a valid signature and one common name")
+    identity = Identity(users[0], groups)
+    return identity, _sign(_read_issuer(authority), identity, public_key, lifetime=timedelta(seconds=lifetime_s))
+
+
+def renew(credentials: Credentials, expires_at: int) -> None:
+    """See `ha.world.World.renew`. The key stays, so that a program never reads a pair that does not match."""
+    path, issuer = Path(credentials.certificate), _read_issuer(Path(credentials.authority))
+    old = x509.load_pem_x509_certificate(path.read_bytes())
+    new = x509.CertificateBuilder(
+        issuer_name=issuer.name,
+        subject_name=old.subject,
+        public_key=old.public_key(),
+        serial_number=x509.random_serial_number(),
+        not_valid_before=datetime.now(UTC) - _BACKDATED,
+        not_valid_after=datetime.fromtimestamp(expires_at, UTC),
+        extensions=list(old.extensions),
+    )
+    draft = path.with_suffix(".new")
+    draft.touch(mode=0o600)
+    draft.write_bytes(new.sign(issuer.key, SHA256()).public_bytes(Encoding.PEM))
+    draft.replace(path)
+
+
+def _read_issuer(authority: Path) -> _Issuer:
     key = load_pem_private_key(authority.with_suffix(".key").read_bytes(), password=None)
     assert isinstance(key, ec.EllipticCurvePrivateKey), "`FileAuthority` wrote it"
-    issuer = _Issuer(x509.load_pem_x509_certificate(authority.read_bytes()).subject, key)
-    identity = Identity(users[0], groups)
-    return identity, _sign(issuer, identity, public_key, lifetime=timedelta(seconds=lifetime_s))
+    return _Issuer(x509.load_pem_x509_certificate(authority.read_bytes()).subject, key)
 
 
 def _sign(

@@ -76,6 +76,9 @@ class WallClock:
         error = self.error
         return 0.0 if error is None else error.offset_s + (error.rate - 1.0) * (time.monotonic() - error.since_s)
 
+    def now(self) -> float:
+        return time.time() + self.offset_s()
+
 
 @dataclass(frozen=True, slots=True)
 class RealHost:
@@ -104,7 +107,7 @@ class RealHost:
         return os.urandom(count)
 
     def wall_clock(self) -> float:
-        return time.time() + self.clock.offset_s()
+        return self.clock.now()
 
     def sign_request(self, authority: str, request: bytes, lifetime_s: float) -> tuple[Identity, bytes]:
         from ha.world.real.authority import sign_request  # noqa: PLC0415  (the zygote must not load `cryptography`)

@@ -19,8 +19,9 @@ import errno
 import os
 import random
 import socket
+import time
 from collections.abc import Callable, Mapping
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 
 import trio
@@ -32,7 +33,7 @@ from ha.world.real.routes import Routes
 from ha.world.real.socket_copy import copy_socket
 from ha.world.real.socket_owners import NodeFinder, find_socket, is_trusted_sender
 from ha.world.real.sockets import SocketListener, SocketStream
-from ha.world.real.tls import TlsClient, TlsStream, server_context
+from ha.world.real.tls import TlsClient, TlsStream, server_context, version_of
 
 _IP_BIND_ADDRESS_NO_PORT = 24
 _GUARD_PORT = 61046  # above the ephemeral ports, and needs no privileges
@@ -126,13 +127,15 @@ class LoopbackNetwork:
         disks: Path | None = None,
         *,
         tls: Mapping[int, Credentials] | None = None,
+        wall_clock: Callable[[], float] = time.time,
     ) -> None:
         """`routes` are those of its process, None for a client. `disks`: the directory of all disks.
 
         `tls`: the default credentials of `dial`, by server port.
         """
         self._tls = tls or {}
-        self._tls_client = cache(TlsClient)
+        self._wall_clock = wall_clock
+        self._tls_client = cache(lambda credentials, _version: TlsClient(credentials, wall_clock))
         self._address, self._routes = address, routes
         self._nodes = None if disks is None else NodeFinder(disks)
 
@@ -143,7 +146,7 @@ class LoopbackNetwork:
         tls = tls or self._tls.get(address.port)
         if tls is None:
             return await self._connect(address)
-        client = self._tls_client(tls)
+        client = self._tls_client(tls, version_of(tls))
         try:
             return await client.connect(await self._connect(address), address)
         except ConnectionRefusedError:
@@ -174,7 +177,7 @@ class LoopbackNetwork:
         allow_anonymous: bool = False,
     ) -> Listener:
         """With port 0 the kernel chooses a free one."""
-        context = None if tls is None else server_context(tls, allow_anonymous=allow_anonymous)
+        secure = None if tls is None else self._tls_server(tls, allow_anonymous=allow_anonymous)
         sock = trio.socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         try:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -188,9 +191,17 @@ class LoopbackNetwork:
 
         def open_stream(accepted: trio.socket.SocketType, dialler: Address) -> Stream | None:
             stream = self._accept(accepted, dialler, identify=identify)
-            return stream if stream is None or context is None else TlsStream(stream, context)
+            return stream if stream is None or secure is None else secure(stream)
 
         return SocketListener(sock, open_stream)
+
+    def _tls_server(
+        self, tls: Credentials, *, allow_anonymous: bool
+    ) -> Callable[[SocketStream | RoutedStream], Stream]:
+        """Return a function that adds TLS to an accepted connection. Raises OSError."""
+        context = lru_cache(maxsize=1)(lambda _version: server_context(tls, allow_anonymous=allow_anonymous))
+        context(version_of(tls))
+        return lambda stream: TlsStream(stream, context(version_of(tls)), self._wall_clock)
 
     def _accept(
         self, sock: trio.socket.SocketType, dialler: Address, *, identify: bool

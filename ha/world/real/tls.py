@@ -11,23 +11,30 @@ Handshakes are the main cost: each watch and each health check is a connection. 
 4 ms at each end. Resuming a session takes a tenth of that in TLS 1.2, and saves almost nothing in TLS 1.3. So our
 clients use TLS 1.2, and concurrent connections wait for the session of the first. Servers accept both versions.
 
+We check the expiry of certificates ourselves. OpenSSL would use the clock of the machine instead of the node's, and
+would skip the check when it resumes a session. Go's TLS makes it then too.
+
 The end of a stream is that of TCP, without ``close_notify``. All protocols on top mark the ends of their messages.
 """
 
 from __future__ import annotations
 
 import ssl
+from collections.abc import Callable
 from contextlib import suppress
+from functools import lru_cache
+from math import inf
 from pathlib import Path
 from typing import Any
 
 import trio
 
-from ha.world import Address, Credentials, Identity
+from ha.world import EXPIRED, Address, Credentials, Identity
 from ha.world.real.routed_stream import RoutedStream
 from ha.world.real.sockets import SocketStream
 
 WARM_UP = "warm-up"
+_X509_V_FLAG_NO_CHECK_TIME = 0x200000
 _RECORD_BYTES = 16 * 1024
 _CHUNK_BYTES = 64 * 1024
 """How much is encrypted at once. The buffers of OpenSSL never shrink."""
@@ -35,6 +42,14 @@ _HANDSHAKE_S = 10.0
 """As in Go's HTTP client."""
 _SESSION_WAIT_S = 0.25
 """After this time the next connection tries a full handshake: the first may have reached a backend that hangs."""
+
+
+def version_of(credentials: Credentials) -> tuple[int, int] | None:
+    """Return a value that changes when a certificate that is reloaded was renewed. Raises OSError."""
+    if not credentials.reloads:
+        return None
+    status = Path(credentials.certificate).stat()
+    return status.st_ino, status.st_mtime_ns
 
 
 def server_context(credentials: Credentials, *, allow_anonymous: bool) -> ssl.SSLContext:
@@ -54,6 +69,7 @@ def _client_context(credentials: Credentials) -> ssl.SSLContext:
 
 def _load(context: ssl.SSLContext, credentials: Credentials) -> ssl.SSLContext:
     context.options |= ssl.OP_NO_RENEGOTIATION
+    context.verify_flags |= _X509_V_FLAG_NO_CHECK_TIME
     context.load_verify_locations(credentials.authority)
     if credentials.certificate:
         context.load_cert_chain(credentials.certificate, credentials.key)
@@ -61,23 +77,33 @@ def _load(context: ssl.SSLContext, credentials: Credentials) -> ssl.SSLContext:
 
 
 class TlsStream(trio.abc.HalfCloseableStream):
-    """Implements `ha.world.Stream`. `server`: the IP address that a client dialled. None at the server's end."""
+    """Implements `ha.world.Stream`. `server`: the IP address that a client dialled. None at the server's end.
+
+    `wall_clock` decides whether the peer's certificate has expired.
+    """
 
     def __init__(
         self,
         transport: SocketStream | RoutedStream,
         context: ssl.SSLContext,
+        wall_clock: Callable[[], float],
         server: str | None = None,
         session: ssl.SSLSession | None = None,
     ) -> None:
-        self._transport = transport
+        self._transport, self._wall_clock = transport, wall_clock
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._ssl = context.wrap_bio(
             self._incoming, self._outgoing, server_side=server is None, server_hostname=server, session=session
         )
         self._is_established = self._is_sending = self._has_ended = False
-        self.identity: Identity | None = None
-        """The identity of the client. Set only at the server's end."""
+        self._checks_each_request = context.verify_mode == ssl.CERT_OPTIONAL
+        self._identity: Identity | None = None
+        self._expires_at = inf
+
+    @property
+    def identity(self) -> Identity | None:
+        """The identity of the client. Only at the server's end."""
+        return EXPIRED if self._checks_each_request and self._wall_clock() > self._expires_at else self._identity
 
     @property
     def peer(self) -> str:
@@ -104,9 +130,14 @@ class TlsStream(trio.abc.HalfCloseableStream):
             if not data:
                 raise trio.BrokenResourceError("connection closed during the TLS handshake")
             self._incoming.write(data)
+        certificate = self._ssl.getpeercert()
+        if certificate:
+            self._expires_at = _seconds(str(certificate["notAfter"]))
+        if not self._checks_each_request and self._wall_clock() > self._expires_at:
+            raise trio.BrokenResourceError("TLS handshake failed: the certificate of the peer has expired")
         await self._flush()
         if self._ssl.server_side:
-            self.identity = _subject(self._ssl.getpeercert())
+            self._identity = _subject(certificate)
         self._is_established = True
 
     def new_session(self) -> ssl.SSLSession | None:
@@ -175,7 +206,8 @@ class TlsStream(trio.abc.HalfCloseableStream):
 class TlsClient:
     """Opens TLS connections, and caches one session per server. Raises OSError if a file cannot be read."""
 
-    def __init__(self, credentials: Credentials) -> None:
+    def __init__(self, credentials: Credentials, wall_clock: Callable[[], float]) -> None:
+        self._wall_clock = (lambda: -inf) if credentials.accepts_expired else wall_clock
         self._context = _client_context(credentials)
         self._sessions: dict[Address, ssl.SSLSession] = {}
         self._full_handshakes: dict[Address, tuple[trio.Event, float]] = {}
@@ -243,7 +275,7 @@ class TlsClient:
                 await ended.wait()
 
     async def _handshake(self, transport: SocketStream | RoutedStream, server: Address) -> TlsStream:
-        stream = TlsStream(transport, self._context, server.ip, self._sessions.get(server))
+        stream = TlsStream(transport, self._context, self._wall_clock, server.ip, self._sessions.get(server))
         try:
             await stream.handshake()
         except trio.BrokenResourceError as error:
@@ -268,6 +300,10 @@ def warm_up(directory: Path) -> None:
             end.do_handshake()
     server.do_handshake()
     client.do_handshake()
+    _seconds(str((client.getpeercert() or {})["notAfter"]))
+
+
+_seconds = lru_cache(maxsize=64)(ssl.cert_time_to_seconds)
 
 
 def _subject(certificate: dict[str, Any] | None) -> Identity | None:

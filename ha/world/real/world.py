@@ -25,6 +25,7 @@ import os
 import random
 import shutil
 import sys
+import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from importlib import import_module
@@ -117,6 +118,15 @@ class RealWorld:
             self._pki.mkdir(mode=0o700)
             FileAuthority(self._pki / WARM_UP).issue(WARM_UP, Identity(WARM_UP), [WARM_UP])  # for the zygote
         return FileAuthority(self._pki / name)
+
+    def wall_clock(self) -> float:
+        return time.time()
+
+    def renew(self, credentials: Credentials, expires_at: int) -> None:
+        """Raises OSError."""
+        from ha.world.real.authority import renew  # noqa: PLC0415  (as in `authority`)
+
+        renew(credentials, expires_at)
 
     @asynccontextmanager
     async def client(

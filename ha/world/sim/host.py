@@ -60,7 +60,7 @@ class SimHost:
         self.shared_subnet = ""
         self.is_attached = True
         self.random = random
-        self.net = SimNetwork(world.wire, self.address, world.address(node), lambda: self.is_attached)
+        self.net = SimNetwork(world.wire, self.address, world.address(node), lambda: self.is_attached, self.wall_clock)
         self.disk = disk.mount()
         self.processes = SimProcesses(world, self)
 

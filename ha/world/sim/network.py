@@ -11,7 +11,7 @@ import trio
 
 from ha.world import Address, CopyResult, Credentials, Identity, Stream
 from ha.world.copying import copy_streams
-from ha.world.sim.tls import encode_hello, verify_hello
+from ha.world.sim.tls import Peer, SimTls
 from ha.world.sim.wire import WINDOW_BYTES, Pipe, Wire
 
 BACKLOG = 1024
@@ -19,7 +19,7 @@ BACKLOG = 1024
 _FIRST_RETRY_S = 1.0
 _FIRST_PORT, _PORTS = 32768, 28232
 """The range of ephemeral ports, as on Linux."""
-_Verify: TypeAlias = Callable[[bytes], Identity | None]
+_Verify: TypeAlias = Callable[[bytes], Peer]
 
 
 class SimStream(trio.abc.HalfCloseableStream):
@@ -32,8 +32,12 @@ class SimStream(trio.abc.HalfCloseableStream):
         """What a client with TLS still has to send before its data."""
         self.verify: _Verify | None = None
         """Set while a server with TLS waits for the hello."""
-        self.identity: Identity | None = None
+        self._peer: Peer | None = None
         owner.streams[self] = None
+
+    @property
+    def identity(self) -> Identity | None:
+        return None if self._peer is None else self._peer()
 
     def check_open(self) -> None:
         """Raise ClosedResourceError when this end was closed."""
@@ -88,7 +92,7 @@ class SimStream(trio.abc.HalfCloseableStream):
         data = await self.receiving.take(self, WINDOW_BYTES)
         if data:
             hello, _, rest = data.partition(b"\n")
-            self.identity, self.verify = verify(hello), None
+            self._peer, self.verify = verify(hello), None
             if rest:
                 self.receiving.unread(rest)
 
@@ -157,7 +161,10 @@ class SimListener(trio.abc.Listener[trio.abc.HalfCloseableStream]):
 class SimNetwork:
     """Implements `ha.world.Network` for one process. `ip` is its own address, `node_ip` that of its node."""
 
-    def __init__(self, wire: Wire, ip: str, node_ip: str, is_attached: Callable[[], bool]) -> None:
+    def __init__(
+        self, wire: Wire, ip: str, node_ip: str, is_attached: Callable[[], bool], wall_clock: Callable[[], float]
+    ) -> None:
+        self._handshakes = SimTls(wire.expiries, wall_clock)
         self.wire, self.ip, self._node_ip, self._is_attached = wire, ip, node_ip, is_attached
         if ip != node_ip:
             wire.node_addresses[ip] = node_ip
@@ -190,7 +197,7 @@ class SimNetwork:
         out, back = wire.connect(here, there)
         mine = SimStream(self, out, back, str(address))
         if tls := tls or self.tls.get(address.port):
-            mine.hello = encode_hello(tls, address.ip)
+            mine.hello = self._handshakes.hello(tls, address.ip)
         theirs = SimStream(listener.owner, back, out, f"{self.ip}:{_FIRST_PORT + out.number % _PORTS}")
         try:
             listener.offer(theirs)
@@ -215,7 +222,10 @@ class SimNetwork:
         own = Address(self.ip, port)
         if own in self.wire.listeners:
             raise OSError(errno.EADDRINUSE, f"address in use: {own}")
-        verify = None if tls is None else partial(verify_hello, server=tls, allow_anonymous=allow_anonymous)
+        verify = None
+        if tls is not None:
+            self._handshakes.load(tls)
+            verify = partial(self._handshakes.accept, server=tls, allow_anonymous=allow_anonymous)
         self.wire.listeners[own] = listener = SimListener(self, own, verify)
         return listener
 

@@ -26,6 +26,7 @@ from ha.world import Address, Bandwidth, Cut, Delay, PacketLoss, Refuse
 from ha.world.disturbances import LinkDisturbance
 from ha.world.retransmission import retransmission_s
 from ha.world.sim.clock import SimClock, clock, sleep_until
+from ha.world.sim.tls import Expiries
 from ha.world.sim.trace import Trace
 
 if TYPE_CHECKING:
@@ -77,6 +78,7 @@ class Wire:
         self.listeners: dict[Address, SimListener] = {}
         self.node_addresses: dict[str, str] = {}
         """Maps the own address of a process to that of its node, since links connect nodes."""
+        self.expiries: Expiries = {}
         self._silent: set[str] = set()
         self._links: dict[_Direction, _Link] = {}
         self._changed = trio.Event()

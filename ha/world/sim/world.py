@@ -48,7 +48,7 @@ from ha.world.disturbances import (
 from ha.world.log_format import log_line
 from ha.world.sim.disk import SimDisk
 from ha.world.sim.disturbances import SimDisturbances
-from ha.world.sim.host import SimHost
+from ha.world.sim.host import EPOCH_S, SimHost
 from ha.world.sim.log_watch import LogWatch
 from ha.world.sim.scheduling import PROCESS, Gate
 from ha.world.sim.streams import reseed
@@ -192,6 +192,12 @@ class SimWorld:
 
     def authority(self, name: str) -> Authority:
         return SimAuthority(name)
+
+    def wall_clock(self) -> float:
+        return EPOCH_S + trio.current_time()
+
+    def renew(self, credentials: Credentials, expires_at: int) -> None:
+        self.wire.expiries[credentials.authority, credentials.key] = expires_at
 
     @asynccontextmanager
     async def client(

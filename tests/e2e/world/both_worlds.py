@@ -11,6 +11,7 @@ files; direct calls replace the zygote.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -20,8 +21,8 @@ from typing import Any, Protocol
 import pytest
 import trio
 
-from ha.world import Address, Authority, Disk, Disturbance, Evidence, Host, Link, Listener, Stream
-from ha.world.real.authority import FileAuthority
+from ha.world import Address, Authority, Credentials, Disk, Disturbance, Evidence, Host, Link, Listener, Stream
+from ha.world.real.authority import FileAuthority, renew
 from ha.world.real.disk import DiskFaults, RealDisk
 from ha.world.real.disturbances import Disturbances, ProcessDisturbances
 from ha.world.real.host import Log, RealHost, WallClock
@@ -45,6 +46,8 @@ class WorldUnderTest(Protocol):
 
     def address(self, node: str) -> str: ...
     def authority(self, name: str) -> Authority: ...
+    def wall_clock(self) -> float: ...
+    def renew(self, credentials: Credentials, expires_at: int) -> None: ...
     def host(self, node: str, process: str = "main") -> Host: ...
     def disk(self, node: str, process: str = "main") -> Disk: ...
     async def impose(self, disturbance: Disturbance) -> Evidence: ...
@@ -61,8 +64,14 @@ class _Sim(FakeWorld):
 class AutoClosingNetwork(LoopbackNetwork):
     """Records everything that is opened in `opened`, so that tests need not close it."""
 
-    def __init__(self, address: str, routes: Routes | None, opened: list[trio.abc.AsyncResource]) -> None:
-        super().__init__(address, routes)
+    def __init__(
+        self,
+        address: str,
+        routes: Routes | None,
+        opened: list[trio.abc.AsyncResource],
+        wall_clock: Callable[[], float] = time.time,
+    ) -> None:
+        super().__init__(address, routes, wall_clock=wall_clock)
         self._opened = opened
 
     async def dial(self, address: Address, **options: Any) -> Stream:
@@ -95,6 +104,8 @@ class _Real:
     name = "real"
     never_s = 0.2
     soon_s = 0.5
+    wall_clock = staticmethod(time.time)
+    renew = staticmethod(renew)
 
     def __init__(self, subnet: Subnet, directory: Path, nursery: trio.Nursery) -> None:
         self._addresses = {node: subnet.node(i) for i, node in enumerate(NODES)}
@@ -136,7 +147,7 @@ class _Real:
             process=process,
             address=self._addresses[node],
             subnet=self._subnets[node],
-            net=AutoClosingNetwork(self._addresses[node], routes, self.opened),
+            net=AutoClosingNetwork(self._addresses[node], routes, self.opened, clock.now),
             disk=RealDisk(self._directory / node / process, disk_faults),
             processes=None,  # type: ignore[arg-type]
             random=Random(1),

@@ -10,7 +10,7 @@ import trio
 from msgspec.structs import replace
 
 from ha.tcp import identity_of
-from ha.world import Address, Credentials, Cut, Identity, Stream
+from ha.world import EXPIRED, Address, ClockOffset, Credentials, Cut, Identity, Stream
 from ha.world.real.authority import FileAuthority
 from tests.e2e.world.both_worlds import WorldUnderTest, in_both_worlds, run_in
 
@@ -129,3 +129,53 @@ def test_client_that_gave_up_on_a_slow_server_resumes_the_session(tmp_path: Path
 def test_only_the_owner_can_read_keys(tmp_path: Path) -> None:
     key = Path(FileAuthority(tmp_path / "ours").issue("alice", ALICE).key)
     assert [path.stat().st_mode & 0o777 for path in (key, key.parent)] == [0o600, 0o700]
+
+
+_HOUR_S = 3600
+
+
+async def _assert_expired(world: WorldUnderTest, client: Credentials, server: Credentials) -> None:
+    with pytest.raises(ExceptionGroup) as raised:
+        await _connect(world, client, server)
+    assert raised.group_contains((OSError, trio.BrokenResourceError), match="has expired")
+
+
+@in_both_worlds
+async def test_the_clock_of_the_verifier_decides_and_open_connections_survive(world: WorldUnderTest) -> None:
+    alice, server = _issue(world)
+    for credentials in (alice, server):
+        world.renew(credentials, int(world.wall_clock()) + _HOUR_S)
+    dialled, accepted = await _connect(world, alice, server)
+    for verifier in ("a", "b"):
+        await world.impose(ahead := ClockOffset(verifier, 2 * _HOUR_S))
+        await _assert_expired(world, alice, server)
+        if verifier == "a":
+            await _connect(world, alice.lenient(), server)
+        await dialled.send_all(b"more")
+        assert (await accepted.receive_some(), identity_of(accepted)) == (b"more", ALICE)
+        await world.lift(ahead)
+    await world.impose(ClockOffset("a", -2 * _HOUR_S))
+    await _connect(world, alice, server)
+
+
+@in_both_worlds
+async def test_a_server_that_allows_anonymous_clients_checks_the_expiry_each_time(world: WorldUnderTest) -> None:
+    alice, server = _issue(world)
+    world.renew(alice, int(world.wall_clock()) + _HOUR_S)
+    _, before = await _connect(world, alice, server, allow_anonymous=True)
+    assert identity_of(before) == ALICE
+    await world.impose(ClockOffset("b", 2 * _HOUR_S))
+    _, after = await _connect(world, alice, server, allow_anonymous=True)
+    assert identity_of(before) is identity_of(after) is EXPIRED
+
+
+@in_both_worlds
+async def test_only_credentials_that_reload_use_a_renewed_certificate(world: WorldUnderTest) -> None:
+    alice, server = _issue(world)
+    reloading = replace(alice, reloads=True)
+    world.renew(alice, int(world.wall_clock()) - 1)
+    for client in (alice, reloading):
+        await _assert_expired(world, client, server)
+    world.renew(alice, int(world.wall_clock()) + _HOUR_S)
+    await _assert_expired(world, alice, server)
+    await _connect(world, reloading, server)

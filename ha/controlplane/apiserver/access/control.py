@@ -38,6 +38,7 @@ from ha.kube.errors import ApiError, Cause
 from ha.kube.kinds import CERTIFICATE_SIGNING_REQUEST, NAMESPACE, POD, ROLE, TOKEN_REVIEW, Object
 from ha.kube.meta import name_of
 from ha.kube.selectors import SelectorError, parse_fields
+from ha.world import EXPIRED
 
 _ADMINISTRATOR = User("kubernetes-admin", (ADMINISTRATORS, AUTHENTICATED))
 _VERBS = {"POST": "create", "PUT": "update", "HEAD": "get", "CONNECT": "create"}
@@ -66,13 +67,15 @@ class AccessControl:
     async def authenticate(self, request: Request) -> User:
         """Return the user of a request. A certificate takes precedence over a token. Raises ApiError."""
         headers, user = request.headers, self._without_credentials
-        if request.identity is not None:
+        if request.identity is not None and request.identity is not EXPIRED:
             user = User(request.identity.user, (*request.identity.groups, AUTHENTICATED))
         elif headers.get("authorization", "").lower().startswith("bearer "):
             try:
                 user = await self._verify(headers["authorization"].partition(" ")[2].strip())
             except InvalidTokenError as error:
                 raise ApiError(401, "Unauthorized", "Unauthorized") from error
+        elif request.identity is EXPIRED:
+            raise ApiError(401, "Unauthorized", "Unauthorized")
         if "impersonate-user" in headers or "impersonate-group" in headers or "impersonate-uid" in headers:
             return await self._impersonate(user, request)
         return user
