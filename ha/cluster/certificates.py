@@ -2,6 +2,9 @@
 
 As with kubeadm, etcd has its own authority. A member accepts every certificate from that authority. If the API shared
 it, a kubelet could bypass the API server. Unlike with kubeadm, a component uses one certificate as server and client.
+
+The certificates that kubeadm manages may have a short life: see `ha.cluster.expiry`. Kubelets rotate theirs, and the
+other components would use tokens, so theirs stay valid.
 """
 
 from __future__ import annotations
@@ -10,6 +13,7 @@ from collections.abc import Mapping
 from ipaddress import IPv4Network
 
 import msgspec
+from msgspec.structs import replace
 
 from ha.cluster.ports import ETCD_CLIENT, LOAD_BALANCER_STATS, METRICS
 from ha.kube.component_access import ADMINISTRATORS, API_SERVER
@@ -20,6 +24,9 @@ from ha.world import Authority, Credentials, Identity, World
 FRONT_PROXY_CLIENT = "front-proxy-client"
 METRICS_SERVER = "metrics-server"
 _CANDIDATES = ("cloud-controller-manager", "kube-controller-manager", "kube-scheduler")
+_RELOADED = ("etcd", "kube-apiserver", "kube-apiserver-etcd-client", FRONT_PROXY_CLIENT)
+_MANAGED = (*_RELOADED, "kube-controller-manager", "kube-scheduler")
+"""What ``kubeadm certs renew all`` renews. The last two are in a kubeconfig, which a program reads only once."""
 _API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
 
 
@@ -34,13 +41,33 @@ class Certificates(msgspec.Struct, frozen=True, kw_only=True):
     """The certificate of the authority that clients of the API trust, in PEM."""
     service_accounts: Credentials | None = None
     """A real control plane signs tokens with its key."""
+    expires_at: int | None = None
+    """When the certificates that kubeadm manages expire, unless they are renewed. None: not during a run."""
+    clients: dict[int, Credentials] = {}
+    """The credentials of the load, by server port. They expire like admin.conf. For other ports it uses `admin`."""
+
+    @property
+    def observer(self) -> dict[int, Credentials]:
+        """The testbed's own credentials, by server port. No expiry blinds it."""
+        return self.admin if self.expires_at is None else {port: one.lenient() for port, one in self.admin.items()}
+
+    @property
+    def renewable(self) -> dict[str, list[Credentials]]:
+        """The credentials that kubeadm manages, by node."""
+        found: dict[str, list[Credentials]] = {}
+        for (node, component), credentials in self.components.items():
+            if component in _MANAGED:
+                found.setdefault(node, []).append(credentials)
+        return found
 
     def of(self, node: str, component: str) -> Credentials | None:
         """Return the credentials of a component, or None in an insecure cluster."""
         return self.components[node, component] if self.components else None
 
 
-def issue_certificates(world: World, topology: Topology, spares: Mapping[str, str] | None = None) -> Certificates:  # noqa: C901  (one line for each certificate)
+def issue_certificates(  # noqa: C901  (one line for each certificate)
+    world: World, topology: Topology, spares: Mapping[str, str] | None = None, expires_at: int | None = None
+) -> Certificates:
     """Create the authorities of a cluster, and issue all its certificates. `spares`: the roles of spare machines."""
     if topology.insecure:
         return Certificates()
@@ -80,7 +107,28 @@ def issue_certificates(world: World, topology: Topology, spares: Mapping[str, st
             shared = front_proxy.issue(name, Identity(name), names)
             components |= {(node, name): shared for node, role in roles.items() if role == "control-plane"}
         signer = world.authority("service-accounts").issue("signer", Identity("service-accounts"))
-    return Certificates(components=components, admin=by_port, root_ca=kubernetes.pem, service_accounts=signer)
+    issued = Certificates(components=components, admin=by_port, root_ca=kubernetes.pem, service_accounts=signer)
+    if expires_at is None:
+        return issued
+    clients = {
+        METRICS["kube-apiserver"]: kubernetes.issue("clients", Identity("kubernetes-admin", (ADMINISTRATORS,))),
+        ETCD_CLIENT: etcd.issue("clients", Identity("etcd-admin")),
+    }
+    return _with_short_life(world, topology, replace(issued, clients=clients), expires_at)
+
+
+def _with_short_life(world: World, topology: Topology, issued: Certificates, expires_at: int) -> Certificates:
+    """A machine that joins later gets its certificates then, so those of the spares stay valid."""
+    first = [one for node, own in issued.renewable.items() if node in topology.node_roles for one in own]
+    for credentials in {*issued.clients.values(), *first}:
+        world.renew(credentials, expires_at)
+    components = {
+        # The load balancer of kubeadm's guide does not verify a certificate in its checks.
+        (node, name): one.lenient() if name == "load-balancer" else replace(one, reloads=name in _RELOADED)
+        for (node, name), one in issued.components.items()
+    }
+    clients = {port: replace(one, reloads=True) for port, one in issued.clients.items()}
+    return replace(issued, components=components, clients=clients, expires_at=expires_at)
 
 
 def _candidate(topology: Topology, component: str) -> Identity:

@@ -18,6 +18,7 @@ from ha.cluster.certificates import issue_certificates
 from ha.cluster.changes import ChangingCluster, ServingMembers
 from ha.cluster.down import find_down
 from ha.cluster.exit_causes import ExitCauses
+from ha.cluster.expiry import Expiry, expiry_time
 from ha.cluster.extra_args import fail_on_exits
 from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
@@ -118,7 +119,7 @@ def plan_cluster(
         spares=spares,
         etcd_binary=first_binary(topology, experiments),
         cluster_token=f"ha-{name}",
-        certificates=issue_certificates(world, topology, spares),
+        certificates=issue_certificates(world, topology, spares, expiry_time(world, topology, experiments)),
         service_subnet=world.shared_subnet,
         member_link_faults=experiments is None
         or bool(topology.sites)
@@ -142,7 +143,9 @@ class Cluster(ChangingCluster):
         self.sites = plan.topology.sites
         self.supervisor: Supervisor = self
         self.shell = Shell(self)
-        self.credentials: Mapping[int, Credentials] = plan.certificates.admin
+        self.credentials: Mapping[int, Credentials] = plan.certificates.observer
+        self.load_credentials = plan.certificates.admin | plan.certificates.clients
+        self.expiry = Expiry(world, plan, experiments)
         self.ready_limit_s = plan.control_plane.ready_limit_s
         self.snapshots: list[SavedSnapshot] = []
         self.restores_total = 0
@@ -178,6 +181,8 @@ class Cluster(ChangingCluster):
 
     async def observe(self, host: Host, log: EventLog, poll_s: float) -> None:
         async with trio.open_nursery() as nursery:
+            if self.plan.certificates.expires_at is not None:
+                nursery.start_soon(self.expiry.record, host, log, self.plan)
             runs = PodRuns(self.world, self.plan, nursery, emit=log.event, now_s=log.now_s)
             observer = Observer(host, self.plan, emit=runs.observe, now_s=log.now_s, poll_s=poll_s)
             await self.run_observer(observer, host, log)
@@ -188,6 +193,9 @@ class Cluster(ChangingCluster):
         with self.following(lambda: observer.follow(self.plan)):
             async with background(*members):
                 await observer.run()
+
+    async def wait_load_due(self) -> None:
+        await self.expiry.wait_load_due()
 
     async def inspect(self, host: Host, log: EventLog, experiment: Experiment, reads: Sequence[Operation]) -> None:
         inspection = Inspection(host, self.world, self.surviving_plan(), emit=log.event, now_s=log.now_s)
@@ -265,6 +273,8 @@ class Cluster(ChangingCluster):
 
     async def _problems(self, host: Host, clients: _Clients) -> list[str]:
         """Describe what is not ready."""
+        if expired := [node for node in self.expiry.expired_nodes() if self.is_on(node)]:  # our own clients accept them
+            return [f"the certificates of {', '.join(expired)} have expired"]
         await self.refresh_members(host)
         unready = await clients.unready(self.plan, self.plan.nodes.keys() - self._off)
         if unready:

@@ -78,4 +78,8 @@ def probe_credentials(plan: Plan, node: str) -> dict[int, Credentials]:
     found = {METRICS[component]: kubelet.anonymous() for component in _PATHS if component != "etcd"}
     if node in plan.member_settings and (member := plan.certificates.of(node, "etcd")) is not None:
         found[METRICS["etcd"]] = member
-    return found
+    if plan.certificates.expires_at is None:
+        return found
+    if METRICS["etcd"] in found:  # kubeadm's probe of etcd uses no TLS
+        found[METRICS["etcd"]] = plan.certificates.admin[METRICS["etcd"]]
+    return {port: one.lenient() for port, one in found.items()}  # a kubelet does not verify a certificate in a probe

@@ -300,7 +300,8 @@ def _first_fault_s(run: RecordedRun, observed: Observed) -> float:
 
 def _faults_planned(scenario: Scenario) -> int:
     experiment = scenario.experiment
-    return sum(len(fault.occurrences_s(experiment.duration_s)) for fault in experiment.faults)
+    expiries = experiment.certificates is not None
+    return expiries + sum(len(fault.occurrences_s(experiment.duration_s)) for fault in experiment.faults)
 
 
 def _lost_frames(observed: Observed) -> str | None:

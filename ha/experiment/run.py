@@ -147,7 +147,8 @@ class _Run:
         record.phase("up")
         async with bring_up(running, "run", record.log, poll_s=self._experiment.observe_s) as host:
             ready_s, memory = record.now_s(), await world.memory_bytes()
-            async with world.client("load", running.credentials, is_load=True) as load_host:
+            credentials = self._supervisor.load_credentials or running.credentials
+            async with world.client("load", credentials, is_load=True) as load_host:
                 load = LoadGenerator(
                     self._experiment.workloads,
                     running.driver,
@@ -159,6 +160,7 @@ class _Run:
                 )
                 record.phase("load")
                 await load.set_up()
+                await self._supervisor.wait_load_due()
                 start_s = record.now_s()
                 end_s, core_failed = await self._disturb(host, load)
                 load_s = record.now_s() - start_s

@@ -10,6 +10,7 @@ from ha.history import MemberSample
 from ha.history.result import FaultRecord, Run, Window
 from ha.report import text
 from ha.report.leadership import leaders_before, role_of
+from ha.spec.certificates import EXPIRY
 from ha.spec.faults import INSTANT
 from ha.spec.vocabulary import CLIENTS
 
@@ -33,6 +34,7 @@ _VICTIM_STATES: Mapping[str, str] = {
     "bit-flip": "on a corrupt disk",
     "wipe-disk": "wiped",
     "torn-write": "on a failing disk",
+    EXPIRY: "using expired certificates",
     "clock-offset": "on a wrong clock",
     "clock-rate": "on a wrong clock",
 }

@@ -13,6 +13,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, field
 
+from ha.spec.certificates import ExperimentCertificates, TopologyCertificates
 from ha.spec.control_plane import ControlPlane
 from ha.spec.engine_fields import Etcd, EtcdSettings, LoadBalancer
 from ha.spec.expect import Expect
@@ -91,6 +92,7 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "this. With a real control plane or with programs, the default is namespaces."
         ),
     ] = "loopback"
+    certificates: TopologyCertificates = None
     sites: Sites = []
     images: Images = "known"
     manifests: TopologyManifests = []
@@ -296,6 +298,7 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     faults: Annotated[list[Fault], Meta(description="The schedule. Empty: measure the undisturbed cluster.")]
     steps: Steps = []
     etcd: Annotated[EtcdSettings | None, Meta(description="Settings of the store for this experiment.")] = None
+    certificates: ExperimentCertificates = None
     manifests: ExperimentManifests = []
     missed_faults: Annotated[
         Literal["inconclusive", "ignored"],

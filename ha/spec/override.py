@@ -178,7 +178,7 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
     def times(one: msgspec.Struct, *names: str) -> dict[str, Any]:
         return {name: scaled(getattr(one, name)) for name in names}
 
-    expect, liveness = experiment.expect, experiment.liveness
+    expect, liveness, expiry = experiment.expect, experiment.liveness, experiment.certificates
     unavailability = {
         group: OperationBounds(
             longest=limits.longest and bound(limits.longest), total=limits.total and bound(limits.total)
@@ -198,6 +198,7 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
         observe_s=scaled(experiment.observe_s),
         faults=[msgspec.structs.replace(one, **times(one, "at_s", "for_s", "every_s")) for one in experiment.faults],
         steps=[msgspec.structs.replace(one, **times(one, "at_s", "after_s", "timeout_s")) for one in experiment.steps],
+        certificates=expiry and msgspec.structs.replace(expiry, expire_at_s=scaled(expiry.expire_at_s)),
         expect=msgspec.structs.replace(
             expect, unavailability=unavailability, degradation=degradation, recovery=recovery
         ),

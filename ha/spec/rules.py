@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
 from ha.spec import expect_rules, faults, operator_rules, step_rules, system_rules
+from ha.spec.certificates import check_certificates, check_expiry_time
 from ha.spec.durations import format_duration
 from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engines
 from ha.spec.expect import Bound
@@ -58,6 +59,7 @@ def topology(spec: Topology, report: Report) -> None:
         report(where, f"found {spec.count('load-balancer')} load balancers", allowed="at most one")
     _check_timings(spec.timings, report)
     _check_engines(spec, report)
+    check_certificates(spec, None, report)
     operator_rules.topology(spec, report)
 
 
@@ -148,6 +150,7 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
         _check_bound(path, bound, report)
     check_measurable(spec, report)
     expect_rules.experiment(spec, report)
+    check_expiry_time(spec, report)
     if spec.expect.recovery and not spec.faults:
         report("expect.recovery", "there is no fault to recover from", allowed="at least one fault")
     claimed = spec.expect.expected_violation
@@ -225,6 +228,7 @@ def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     """Report targets, workloads and expectations that the topology does not support."""
     operator_rules.check_has_api(topology, spec, report)
     expect_rules.combination(topology, spec, report)
+    check_certificates(topology, spec, report)
     for i, fault in enumerate(step_rules.with_stand_ins(topology, spec)):
         _check_fault(topology, fault, f"faults[{i}]", report)
     step_rules.combination(topology, spec, report)

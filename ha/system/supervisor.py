@@ -20,7 +20,7 @@ import trio
 from ha.concurrency import gather
 from ha.history.result import NodeRecord
 from ha.spec.sites import Site
-from ha.world import Evidence, HoldKind, Holds, NotAttestedError, ProcessExit, ProcessInfo, Signal, World
+from ha.world import Credentials, Evidence, HoldKind, Holds, NotAttestedError, ProcessExit, ProcessInfo, Signal, World
 
 
 class NodePlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,6 +49,8 @@ class Supervisor:
     """Whether the system replaces processes that do not respond. See `replaces`."""
     sites: Sequence[Site] = ()
     """See `ha.system.sites`."""
+    load_credentials: Mapping[int, Credentials] | None = None
+    """Those of the clients of the load, if they differ from `Running.credentials`."""
 
     def __init__(self, world: World, nodes: Mapping[str, NodePlan], *, backoff_s: float, backoff_max_s: float) -> None:
         self.world = world
@@ -95,6 +97,9 @@ class Supervisor:
     async def boot_all(self) -> None:
         """Boot all nodes concurrently."""
         await gather(self.boot, self.nodes)
+
+    async def wait_load_due(self) -> None:
+        """Wait until the load may begin, once its clients are set up. Raises NotReadyError."""
 
     async def power_off(self, node: str) -> Evidence:
         """Kill all processes of a node at once, as a power failure does."""

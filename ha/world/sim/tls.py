@@ -4,8 +4,8 @@ A certificate is a readable text. The client puts a *hello* in front of its firs
 that it dialled. So the hello passes through load balancers, and costs no event. The server removes it, and makes the
 checks of both ends. If one fails, the connection breaks before the server has seen any data.
 
-A certificate never expires, unless `Expiries` has a time for it. Once it has any, a hello also carries the wall clock of
-the client, and the expiry of its certificate.
+A certificate never expires, unless `Expiries` has a time for it. Once it has any, a hello also carries the wall clock
+of the client, and the expiry of its certificate.
 """
 
 from __future__ import annotations

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 from random import Random
 
@@ -171,6 +172,7 @@ async def test_a_server_that_allows_anonymous_clients_checks_the_expiry_each_tim
 
 @in_both_worlds
 async def test_only_credentials_that_reload_use_a_renewed_certificate(world: WorldUnderTest) -> None:
+    world.host = cache(world.host)  # the same processes throughout
     alice, server = _issue(world)
     reloading = replace(alice, reloads=True)
     world.renew(alice, int(world.wall_clock()) - 1)
