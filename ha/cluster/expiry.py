@@ -127,7 +127,9 @@ class Expiry:
             self._emit(log, "undo", at_s, evidence, None)
             self._in_force = []
 
-    def _emit(self, log: EventLog, action: Literal["inject", "undo"], at_s: float, evidence: Evidence, error: str | None) -> None:
+    def _emit(
+        self, log: EventLog, action: Literal["inject", "undo"], at_s: float, evidence: Evidence, error: str | None
+    ) -> None:
         log.event(
             FaultEvent(
                 at_s=at_s,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING
 
-from ha.cluster.steps import members, nodes, store
+from ha.cluster.steps import certificates, members, nodes, store
 from ha.system import StepCall
 from ha.world import Evidence
 
@@ -28,4 +28,5 @@ STEPS: Mapping[str, Callable[[Cluster, StepCall], Awaitable[Evidence]]] = {
     "change-binary": members.change_binary,
     "add-control-plane": nodes.add_control_plane,
     "remove-control-plane": nodes.remove_control_plane,
+    "renew-certificates": certificates.renew_certificates,
 }

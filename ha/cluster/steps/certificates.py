@@ -51,4 +51,6 @@ async def _problems(cluster: Cluster, call: StepCall, node: str, components: lis
         server = Address(plan.addresses[node], METRICS[component])
         if error := await handshake_error(call.host, server, plan.certificates.admin[server.port]):
             return [f"{component} on {node} does not serve with a valid certificate: {error}"]
-    return await cluster.unready(call.host, [node]) if components[-1:] != ["etcd"] or node not in plan.api_servers else []
+    return (
+        await cluster.unready(call.host, [node]) if components[-1:] != ["etcd"] or node not in plan.api_servers else []
+    )
