@@ -41,6 +41,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, NODE, Object
 from ha.kube.taints import UNINITIALIZED, has_taint
 from ha.spec import Experiment, Topology
+from ha.spec.expect import CLUSTER
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.machines import spare_machines
 from ha.spec.manifests import read_manifests
@@ -204,7 +205,10 @@ class Cluster(ChangingCluster):
             await inspection.endpoints("churn")
 
     async def find_down(self, host: Host) -> list[str]:
-        return await find_down(host, self.plan, set(filter(self.is_on, self.nodes)))
+        down = await find_down(host, self.plan, set(filter(self.is_on, self.nodes)))
+        serving = filter(self.is_on, self.plan.api_servers or self.plan.members)
+        is_refused = set(serving) <= set(self.expiry.expired_nodes())  # only our own clients accept them
+        return sorted({*down, CLUSTER}) if is_refused else down
 
     async def probe_core(self, host: Host, log: EventLog, core: Collection[str]) -> tuple[list[str], bool]:
         """Check the members and API servers of the core, and a new connection to the endpoint.

@@ -18,7 +18,7 @@ from ha.check.causes import is_crash, measured_operations
 from ha.check.series import is_refused
 from ha.check.summary import split_by_group
 from ha.history.result import Checks, Degradation, FaultRecord, Result, Run, Unavailability
-from ha.report import anomalies, repair_page, text
+from ha.report import anomalies, repair_page, sites, text
 from ha.report.charts import Chart, charts, table
 from ha.report.counterexample import picture
 from ha.report.finding import finding, partial_outage, reactions
@@ -84,7 +84,7 @@ def _body(run: Run, replay: str | None) -> Markup:
         section("Watches", _WATCHES, _watches(result)) if result.watches else None,
         section("Cluster", None, topology(run)),
         section("Faults", None, _faults(result)),
-        section("Repeat this run", None, _environment(result)),
+        section("Repeat this run", None, _environment(result, sites.summary(run))),
     )
     return el(
         "body",
@@ -418,7 +418,7 @@ def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
     return el("section", el("h3", *heading), listed, class_="fault")
 
 
-def _environment(result: Result) -> Markup:
+def _environment(result: Result, places: list[str]) -> Markup:
     """The command, the machine, versions and timings."""
     place = text.machine_facts(result.machine, result.versions)
     facts = [
@@ -427,6 +427,7 @@ def _environment(result: Result) -> Markup:
         ("ready in", text.seconds(result.ready_s)),
         ("world", result.world),
         *([("network", result.network)] if result.network else []),
+        *([("sites", "; ".join(places))] if places else []),
         *_programs(result),
         ("seed", str(result.seed)),
         ("load", text.arrivals(result.arrivals)),

@@ -1,18 +1,43 @@
-"""The sites of a run in words."""
+"""The sites of a run in words: how far apart they were, and what the place of the leader cost a write."""
 
 from __future__ import annotations
 
-from ha.history import SitesMeasured
+from bisect import bisect_right
+from collections.abc import Mapping
+from statistics import median
+
+from ha.check.summary import ended_s, group_of
+from ha.history import MemberSample, SitesMeasured
 from ha.history.result import Run
+from ha.report import text
 from ha.spec.vocabulary import CLIENTS
+
+_WRITES_MIN = 10
+"""Fewer have no median worth stating."""
 
 
 def summary(run: Run) -> list[str]:
-    """Return one line with the site of the clients and the measured round trips. Empty: the run has no sites."""
-    return [
-        f"clients in {event.nodes[CLIENTS]}"
-        + ("; round trips " if event.round_trips else "")
-        + ", ".join(f"{' ↔ '.join(one.sites)} {one.measured_s * 1e3:.1f} ms" for one in event.round_trips)
-        for event in run.events
-        if isinstance(event, SitesMeasured)
-    ]
+    """Return a few lines. Empty: the run has no sites."""
+    measured = next((event for event in run.events if isinstance(event, SitesMeasured)), None)
+    if measured is None:
+        return []
+    trips = ", ".join(f"{'↔'.join(one.sites)} {one.measured_s * 1e3:.1f} ms" for one in measured.round_trips)
+    medians = write_medians_s(run, measured.nodes)
+    writes = ", ".join(f"{text.milliseconds(one_s * 1e3)} with the leader in {site}" for site, one_s in medians.items())
+    lines = [f"clients in {measured.nodes[CLIENTS]}" + (f"; round trips {trips}" if trips else "")]
+    return [*lines, f"median write: {writes}"] if writes else lines
+
+
+def write_medians_s(run: Run, sites: Mapping[str, str]) -> dict[str, float]:
+    """Return the median latency of successful writes, by the site of the etcd leader. `sites`: by node."""
+    leaders: list[MemberSample] = []
+    for event in (one for one in run.events if isinstance(one, MemberSample) and one.leader == one.member):
+        if not leaders or (event.term or 0) > (leaders[-1].term or 0):
+            leaders.append(event)
+    starts_s = [one.at_s for one in leaders]
+    latencies: dict[str, list[float]] = {}
+    for one in run.operations:
+        turn = bisect_right(starts_s, one.invoked_s)
+        if turn and one.outcome == "ok" and group_of(one) == "write" and (site := sites.get(leaders[turn - 1].node)):
+            latencies.setdefault(site, []).append(ended_s(one) - one.invoked_s)
+    return {site: median(found) for site, found in latencies.items() if len(found) >= _WRITES_MIN}

@@ -61,7 +61,8 @@ async def _place(supervisor: Supervisor, log: EventLog | None) -> None:
     except NotAttestedError as error:
         raise NotReadyError(str(error)) from error
     if log is not None:
-        nodes = {node: site_of(supervisor.sites, node).name for node in [*supervisor.nodes, CLIENTS]}
+        named = [node for site in supervisor.sites for node in site.nodes]  # steps may add some later
+        nodes = {node: site_of(supervisor.sites, node).name for node in [*supervisor.nodes, *named, CLIENTS]}
         log.event(SitesMeasured(at_s=log.now_s(), nodes=nodes, round_trips=round_trips))
 
 

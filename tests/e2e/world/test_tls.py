@@ -23,17 +23,18 @@ async def _connect(
     world: WorldUnderTest, client: Credentials | None, server: Credentials, *, allow_anonymous: bool = False
 ) -> tuple[Stream, Stream]:
     """Connect a to b, and return both ends. Raises an ExceptionGroup if the server receives nothing."""
-    request, ends = b"GET / HTTP/1.1\r\n", []
+    request, ends, received = b"GET / HTTP/1.1\r\n", [], []
 
     async def accept() -> None:
         ends.append(await listener.accept())
-        assert await ends[0].receive_some() == request
+        received.append(await ends[0].receive_some())
 
     listener = await world.host("b").net.listen(PORT, tls=server, allow_anonymous=allow_anonymous)
     async with listener, trio.open_nursery() as nursery:
         nursery.start_soon(accept)
         dialled = await world.host("a").net.dial(Address(world.address("b"), PORT), tls=client)
         await dialled.send_all(request)
+    assert received == [request]
     return dialled, ends[0]
 
 
