@@ -45,6 +45,7 @@ nav:
       - Run the real Kubernetes: how-to/real-kubernetes.md
       - Run the real etcd and HAProxy: how-to/real-programs.md
       - Give every node its own network: how-to/network.md
+      - Spread a cluster over sites: how-to/sites.md
       - Repeat a run exactly: how-to/simulate.md
       - Compare topologies: how-to/compare.md
       - Search for bugs: how-to/fuzz.md

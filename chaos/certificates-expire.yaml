@@ -14,7 +14,7 @@ workloads:
   - {type: service, rate: 10}
 faults: []
 steps:
-  - {step: renew-certificates, at: 8s}
+  - {step: renew-certificates, at: 8s, timeout: 5m}  # three real API servers start one after the other
   - {step: wait}
 expect:
   unavailability:

@@ -24,4 +24,5 @@ def test_a_write_takes_two_long_round_trips_with_the_leader_in_the_far_site() ->
     run, _ = run_scenario(KUBERNETES, scenario("move-leader-to-far-site"), seed=1)
     (measured,) = (event for event in run.events if isinstance(event, SitesMeasured))
     medians_s = write_medians_s(run, measured.nodes)
-    assert medians_s["main"] < 0.03 < 0.06 < medians_s["far"] < 0.09
+    assert medians_s["main"] < 0.03
+    assert 0.06 < medians_s["far"] < 0.09
