@@ -7,6 +7,7 @@ the quorum of a cluster that still works.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import partial
 from math import inf
@@ -20,8 +21,7 @@ from ha.world import Address, Evidence
 if TYPE_CHECKING:
     from ha.cluster.cluster import Cluster
 
-_RESTARTED = (("etcd",), ("kube-apiserver",), ("kube-controller-manager", "kube-scheduler"))
-"""Each group needs the one before it."""
+_RESTARTED = ("kube-scheduler", "kube-controller-manager", "kube-apiserver", "etcd")
 
 
 async def renew_certificates(cluster: Cluster, call: StepCall) -> Evidence:
@@ -32,25 +32,29 @@ async def renew_certificates(cluster: Cluster, call: StepCall) -> Evidence:
     started_s, expires_at = call.log.now_s(), cluster.expiry.renew(nodes)
     restarted = []
     for node in nodes:
-        for group in _RESTARTED if cluster.is_on(node) else ():
-            components = [one for one in group if one in cluster.nodes[node].components]
-            for component in components:
-                async with cluster.stopped([node], component):
-                    restarted.append(f"{node}/{component}")
-            await poll_ready(partial(_problems, cluster, call, node, components), inf, call.waiting)
+        if cluster.is_on(node):
+            components = [one for one in _RESTARTED if one in cluster.nodes[node].components]
+            await _restart(cluster, call, node, components)
+            restarted += [f"{node}/{component}" for component in components]
         cluster.expiry.mark_renewed(node)
     evidence = {"expires": f"{datetime.fromtimestamp(expires_at, UTC):%Y-%m-%dT%H:%M:%SZ}", "restarted": restarted}
     cluster.expiry.record_renewal(call.log, started_s, evidence, filter(cluster.is_on, cluster.nodes))
     return evidence
 
 
-async def _problems(cluster: Cluster, call: StepCall, node: str, components: list[str]) -> list[str]:
-    """Describe the components that do not yet serve an ordinary client, which checks the expiry."""
+async def _restart(cluster: Cluster, call: StepCall, node: str, components: Sequence[str]) -> None:
+    """Stop components in their order, and start them in reverse. So none runs without the server that it needs."""
+    if components:
+        async with cluster.stopped([node], components[0]):
+            await _restart(cluster, call, node, components[1:])
+        await poll_ready(partial(_problems, cluster, call, node, components[0]), inf, call.waiting)
+
+
+async def _problems(cluster: Cluster, call: StepCall, node: str, component: str) -> list[str]:
+    """Describe why a component does not yet serve an ordinary client, which checks the expiry."""
     plan = cluster.plan
-    for component in components:
-        server = Address(plan.addresses[node], METRICS[component])
-        if error := await handshake_error(call.host, server, plan.certificates.admin[server.port]):
-            return [f"{component} on {node} does not serve with a valid certificate: {error}"]
-    return (
-        await cluster.unready(call.host, [node]) if components[-1:] != ["etcd"] or node not in plan.api_servers else []
-    )
+    server = Address(plan.addresses[node], METRICS[component])
+    if error := await handshake_error(call.host, server, plan.certificates.admin[server.port]):
+        return [f"{component} on {node} does not serve with a valid certificate: {error}"]
+    is_last_server = component == ("kube-apiserver" if node in plan.api_servers else "etcd")
+    return await cluster.unready(call.host, [node]) if is_last_server else []
