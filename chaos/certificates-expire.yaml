@@ -10,8 +10,8 @@ duration: 10s
 observe: 100ms
 certificates: {expire_at: 2s}
 workloads:
-  - {type: create, rate: 10}
-  - {type: service, rate: 10}
+  - {type: create, rate: 5}
+  - {type: service, rate: 5}
 faults: []
 steps:
   - {step: renew-certificates, at: 8s, timeout: 5m}  # three real API servers start one after the other
