@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import ceil
 from typing import Any
 
 import msgspec
 
 from ha.spec.control_plane import ControlPlane
-from ha.spec.expect import Bound, OperationBounds
+from ha.spec.expect import Bound, CountBound, LossBounds, OperationBounds, RepairBounds
 from ha.spec.model import Experiment, Scenario, Topology, Workload
 from ha.spec.system_rules import refuse_options
 from ha.spec.timings import PRESETS, nearest_preset, time_factor
@@ -192,6 +193,11 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
         for group, limits in expect.degradation.items()
     }
     recovery = {phase: bound(limits) for phase, limits in expect.recovery.items()}
+    repair, lost = expect.repair, expect.lost
+    if repair is not None:
+        repair = RepairBounds(steps=repair.steps and bound(repair.steps), writes=repair.writes and bound(repair.writes))
+    if lost is not None:
+        lost = LossBounds(writes=lost.writes and _scale_count(lost.writes, factor), span=lost.span and bound(lost.span))
     return msgspec.structs.replace(
         experiment,
         duration_s=scaled(experiment.duration_s),
@@ -200,7 +206,15 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
         steps=[msgspec.structs.replace(one, **times(one, "at_s", "after_s", "timeout_s")) for one in experiment.steps],
         certificates=expiry and msgspec.structs.replace(expiry, expire_at_s=scaled(expiry.expire_at_s)),
         expect=msgspec.structs.replace(
-            expect, unavailability=unavailability, degradation=degradation, recovery=recovery
+            expect, unavailability=unavailability, degradation=degradation, recovery=recovery, repair=repair, lost=lost
         ),
         liveness=liveness and msgspec.structs.replace(liveness, within_s=scaled(liveness.within_s)),
+    )
+
+
+def _scale_count(limits: CountBound, factor: float) -> CountBound:
+    """Clients write at the same rate for another time. A lower limit never rises, because the rate may be capped."""
+    return CountBound(
+        at_most=limits.at_most and ceil(limits.at_most * factor),
+        at_least=limits.at_least and ceil(limits.at_least * min(factor, 1)),
     )

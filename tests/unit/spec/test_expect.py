@@ -1,8 +1,8 @@
-"""Limits of degradation in files."""
+"""Limits of degradation and of repairs in files."""
 
 import pytest
 
-from ha.spec.load import load
+from ha.spec.load import load, load_scenario
 from ha.spec.override import scale_times
 from ha.spec.problems import SpecError
 
@@ -35,3 +35,49 @@ def test_limits_that_cannot_be_tested_are_rejected(tmp_path, limits, workload, f
     with pytest.raises(SpecError) as raised:
         experiment(tmp_path, limits, workload)
     assert [problem.field for problem in raised.value.problems] == [f"expect.degradation.{field}"]
+
+
+RESTORE = "[{step: save-snapshot}, {step: restore-snapshot}]"
+
+
+def repair(tmp_path, expect, steps=RESTORE):
+    path = tmp_path / "e.yaml"
+    head = "apiVersion: ha/v1\nkind: Experiment\nname: e\nclaim: c\ntopologies: [etcd-3]\nduration: 5s\nfaults: []\n"
+    path.write_text(f"{head}workloads: [{{type: put}}]\nsteps: {steps}\nexpect: {expect}\n")
+    return load_scenario(path).scenario.experiment
+
+
+def test_other_timings_scale_the_limits_of_a_repair(tmp_path):
+    limits = "{repair: {steps: {at_most: 2s}}, lost: {writes: {at_least: 1, at_most: 5}, span: {at_most: 1s}}}"
+    expect = scale_times(repair(tmp_path, limits), 10).expect
+    assert (expect.repair.steps.at_most_s, expect.lost.span.at_most_s) == (20, 10)
+    assert (expect.lost.writes.at_least, expect.lost.writes.at_most) == (1, 50)
+
+
+@pytest.mark.parametrize("name", ["violation", "conviction"])
+def test_a_wrong_procedure_needs_no_engine(tmp_path, name):
+    expect = repair(tmp_path, f"{{{name}: {{by: abandoned-history}}, down: [cluster, etcd, etcd-2/etcd]}}").expect
+    assert (expect.expected_violation.by, expect.expected_violation.engine) == ("abandoned-history", None)
+
+
+@pytest.mark.parametrize(
+    ("expect", "steps", "field"),
+    [
+        ("{lost: {}}", RESTORE, "lost"),
+        ("{lost: {writes: {}}}", RESTORE, "lost.writes"),
+        ("{lost: {writes: {at_least: 2, at_most: 1}}}", RESTORE, "lost.writes"),
+        ("{lost: {span: {}}}", RESTORE, "lost.span"),
+        ("{lost: {writes: {at_most: 1}}}", "[{step: wait}]", "lost"),
+        ("{repair: {}}", RESTORE, "repair"),
+        ("{repair: {steps: {at_most: 1s}}}", "[]", "repair"),
+        ("{down: [kube-apiserver]}", RESTORE, "down[0]"),
+        ("{down: [cluster, etcd-9]}", RESTORE, "down[1]"),
+        ("{violation: {by: durability}}", "[]", "violation.engine"),
+        ("{violation: {by: abandoned-history}}", "[{step: wait}]", "violation.by"),
+        ("{violation: {by: durability}, conviction: {by: durability}}", RESTORE, "conviction"),
+    ],
+)
+def test_expectations_that_a_repair_cannot_meet_are_rejected(tmp_path, expect, steps, field):
+    with pytest.raises(SpecError) as raised:
+        repair(tmp_path, expect, steps)
+    assert [problem.field for problem in raised.value.problems] == [f"expect.{field}"]
