@@ -88,7 +88,14 @@ def _wrapped(lines: Sequence[Text]) -> list[Text]:
 def _faults(result: Result) -> list[Text]:
     if not result.faults:
         return [Text("none")]
-    first = result.faults[0]
+    first = next((fault for fault in result.faults if fault.is_permanent), result.faults[0])
+    alike = [one for one in result.faults if one.is_permanent and one.fault == first.fault and not one.links]
+    if alike[1:]:
+        nodes = text.enumeration([name for one in alike for name in one.processes or one.nodes], "and")
+        others = len(result.faults) - len(alike)
+        return [
+            Text(f"{first.fault} {nodes}, for good" + (f" (and {text.plural(others, 'more fault')})" if others else ""))
+        ]
     is_timed = first.undone_s is not None and not is_crash(first)
     lasting = f", for {text.seconds(in_force(first).length_s)}" if is_timed else ""
     more = f" (and {text.plural(len(result.faults) - 1, 'more fault')})" if len(result.faults) > 1 else ""
