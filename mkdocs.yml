@@ -35,6 +35,7 @@ nav:
       - Clients and promises: how-to/clients.md
       - Run the example systems: how-to/example-systems.md
       - Test your operator and your manifests: how-to/operators.md
+      - Rehearse a repair: how-to/repair.md
       - Watch a cluster, and break it: how-to/live.md
       - Keep your system running: how-to/keep-a-system.md
       - Use kubectl on a cluster: how-to/kubectl.md
@@ -57,6 +58,7 @@ nav:
       - Commands: reference/commands.md
       - Files: reference/files.md
       - Faults: reference/faults.md
+      - Steps: reference/steps.md
       - Catalogue: reference/catalogue.md
       - Histories: reference/histories.md
       - Results and exit codes: reference/results.md

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Protocol
 
 import msgspec
+import trio
 
 from ha.chaos import Injector
 from ha.check.load import TimerSample
@@ -40,7 +41,7 @@ from ha.world import Host, Random, World
 from ha.world.real.machine_load import sample_timers
 
 _AFTER_FAILED_STEP_S = 3.0
-"""The run has failed, and half a repair may never become ready. A cluster that does serve is still checked."""
+"""The run has failed, and half a repair may never become ready. Recovery and inspection each get this long."""
 
 
 class OpenWorld(Protocol):
@@ -166,7 +167,9 @@ class _Run:
                 load_s = record.now_s() - start_s
                 record.phase("recovery")
                 not_recovered = await self._recover(host)
-                down, final_reads = await self._inspect(host, load, is_recovered=not_recovered is None)
+                down, final_reads = list[str](), list[Operation]()
+                with trio.move_on_after(_AFTER_FAILED_STEP_S) if self._has_failed_step else nullcontext():
+                    down, final_reads = await self._inspect(host, load, is_recovered=not_recovered is None)
         record.phase("down")
         return Observed(
             nodes=self._supervisor.records(),
@@ -220,6 +223,9 @@ class _Run:
             faults, load_s = ([], inf) if run.is_steered else (run.experiment.faults, run.experiment.duration_s)
             procedure = partial(self._run_steps, run) if run.experiment.steps else None
             await injector.run(faults, load_s=load_s, afterwards=heal_core, procedure=procedure)
+        for node in self._supervisor.nodes if procedure else ():
+            if not self._supervisor.is_on(node):  # no step is left that could start it
+                self._supervisor.lose(node, "down")
         return end_s, core_failed
 
     async def _run_steps(self, run: ActiveRun) -> bool:

@@ -44,12 +44,12 @@ class Services:
             return {"already": "down"}
 
     async def _start(self, victim: Victim) -> Evidence:
-        """The start of a node also ends the stops of its components."""
+        """A component that was stopped by itself stays down when its node starts."""
         supervisor, node = self._supervisor, victim.node
         was_running = {one.pid for one in await supervisor.world.processes(node)}
-        for stopped in [one for one in self._stopped if one.node == node and victim.process in (None, one.process)]:
-            self._stopped.remove(stopped)
-            await supervisor.release("down", node, stopped.process)
+        if victim in self._stopped:
+            self._stopped.remove(victim)
+            await supervisor.release("down", node, victim.process)
         if victim.process is None and node in supervisor.lost:
             await supervisor.bring_back(node)
         if victim.process is None and not supervisor.is_on(node) and not supervisor.is_held(node, None):

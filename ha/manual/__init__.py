@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from ha.manual import benchmarks, catalogue, commands, comparison, faults, files, mutants
+from ha.manual import benchmarks, catalogue, commands, comparison, faults, files, mutants, steps
 
 __all__ = ["PAGES"]
 
@@ -18,6 +18,7 @@ PAGES: Mapping[str, Callable[[], str]] = {
     "reference/faults.md": faults.markdown,
     "reference/files.md": files.markdown,
     "reference/mutants.md": mutants.markdown,
+    "reference/steps.md": steps.markdown,
     "explanation/benchmarks.md": benchmarks.markdown,
     "explanation/stacked-or-external.md": comparison.markdown,
     **{f"comparisons/{name}/report.html": partial(comparison.report, name) for name in comparison.published()},

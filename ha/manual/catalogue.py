@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ha.chaos.injector import describe
+from ha.chaos.injector import describe, describe_target
 from ha.manual.comparison import table_rows
 from ha.report.text import GROUPS, plural
 from ha.spec import (
@@ -20,6 +20,7 @@ from ha.spec import (
     Experiment,
     Fault,
     Role,
+    Step,
     Topology,
     Workload,
     rules,
@@ -36,7 +37,7 @@ S = TypeVar("S", Topology, Experiment, Benchmark)
 
 _PREFACE = """\
 The topologies, experiments and benchmarks that come with `ha`. Each is a short YAML file. Run it by name, or change a
-copy. Fields are described in [Files](files.md), faults in [Faults](faults.md).
+copy. Fields are described in [Files](files.md), faults in [Faults](faults.md), steps in [Steps](steps.md).
 
     ha run kill-etcd-leader                          # an experiment, on its first topology
     ha run external-3 --chaos kill-etcd-leader       # on another topology
@@ -60,6 +61,7 @@ _SECTIONS: Mapping[str, str] = {
     "links": "Networks",
     "disks": "Disks",
     "clocks": "Clocks",
+    "repairs": "Repairs",
     "engine": "Known bugs",
 }
 
@@ -176,6 +178,8 @@ def _systems() -> Iterator[str]:
 
 
 def _section(spec: Experiment) -> str:
+    if spec.steps:
+        return "repairs"
     if (violation := spec.expect.expected_violation) is not None and violation.engine is not None:
         return "engine"
     kinds = [FAULT_KINDS[fault.fault] for fault in spec.faults]
@@ -191,6 +195,8 @@ def _experiment(spec: Experiment) -> Iterator[str]:
     yield f"- topologies: {', '.join(map(_link, spec.topologies))}"
     yield f"- clients, for {format_duration(spec.duration_s)}: {'; '.join(map(_workload, spec.workloads))}"
     yield f"- faults: {'; '.join(map(_fault, spec.faults)) or 'none'}"
+    if spec.steps:
+        yield f"- steps: {'; '.join(map(_step, spec.steps))}"
     yield f"- limits: {'; '.join(_limits(spec.expect)) or 'only the invariants'}"
     yield f"- on the real etcd: {_on_the_real_etcd(spec)}"
     yield f"- file: {_file(spec)}"
@@ -215,9 +221,17 @@ def _fault(fault: Fault) -> str:
     when = f"at {format_duration(fault.at_s)}"
     if fault.when is not None:
         when = describe_moment(fault.when) + (f" after {format_duration(fault.at_s)}" if fault.at_s else "")
+    if fault.after_step is not None:
+        when = f"{format_duration(fault.at_s)} after the step {fault.after_step}"
+    when += " forever" if fault.is_permanent else ""
     when += f" for {format_duration(fault.for_s)}" if fault.for_s is not None else ""
     when += f", every {format_duration(fault.every_s)}" if fault.every_s is not None else ""
     return f"[{fault.fault}](faults.md) {describe(fault)} {when}"
+
+
+def _step(step: Step) -> str:
+    target = "" if step.target is None else f" {describe_target(step.target)}"
+    return f"[{step.step}](steps.md){target}{' (refused)' if step.refused else ''}"
 
 
 def _limits(expect: Expect) -> Iterator[str]:

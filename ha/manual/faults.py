@@ -8,8 +8,8 @@ from ha.spec.faults import FAULT_KINDS, INSTANT
 
 _PREFACE = """\
 A fault counts only with evidence that it took effect. Without evidence a run is inconclusive. All faults work in
-both worlds. They take `target`, `at`, `for` and `every`, and the fields in the table, which [Files](files.md#fault)
-describes."""
+both worlds. They take `target`, `at`, `for`, `every` and `after_step`, and the fields in the table, which
+[Files](files.md#fault) describes."""
 
 _RULES = """\
 ## How long a fault lasts
@@ -17,6 +17,9 @@ _RULES = """\
 A fault lasts for its `for`, or until the load ends. Its undo releases what it holds back: data under `partition`,
 `delay`, `bandwidth` and `packet-loss`, and syncs under `slow-disk`. The `for` of `stop` begins when the processes have
 exited.
+
+With `for: forever` it is never undone. A node that is killed, stopped, paused or wiped forever is lost: the cluster
+counts as ready without it. Only a [step](steps.md) starts it again.
 
 `kill` and `wipe-disk` of one process are crashes, whatever their `for` is. The kubelet restarts the process after its
 back-off. The init system restarts the kubelet and the load balancer. The result records the time of each restart.

@@ -82,6 +82,7 @@ A file beyond a limit is refused with exit code 2. The totals count again after 
 | nodes of a System | {NODES_MAX} |
 | nesting | {parse.MAX_DEPTH} levels |
 | faults of a run, with every repetition by `every` | {limits.MAX_FAULTS:,} |
+| steps of a run | {limits.MAX_STEPS:,}, with pauses of 24h in all |
 | requests of a run: `rate` times `duration`, over all workloads. A closed loop counts as \
 {limits.CLOSED_LOOP_PER_S:,} a second | {limits.MAX_REQUESTS:,} |
 | polls of a run: `duration` divided by `observe` | {limits.MAX_REQUESTS:,} |"""

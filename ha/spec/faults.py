@@ -306,6 +306,8 @@ def check_real_engines(fault: Fault, targets: Targets, topology: Topology, path:
     kind, hit = FAULT_KINDS[fault.fault], targets.candidates(fault.target.select)
     if not kind.ours_only or (kind.link and topology.network == "namespaces"):
         return
+    if fault.fault == "wipe-disk" and fault.is_permanent:
+        return  # only a step brings the member back
     for engine in real_engines(topology):
         if hosts := ", ".join(name for name in targets.candidates(HOSTS[engine.field]) if name in hit):
             message = f"the real {engine.title} on {hosts} does not support {fault.fault}, which {kind.ours_only}"

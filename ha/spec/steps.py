@@ -88,7 +88,7 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     ] = None
     here: Annotated[
         str | None,
-        Meta(description="run: the folder in $HERE, relative to this file. Default: that of this file."),
+        Meta(description="run: the folder in $HERE. change-binary: that of its paths. Default: that of this file."),
     ] = None
 
     @property
@@ -209,7 +209,7 @@ STEP_KINDS: dict[StepName, StepKind] = {
         "restarts",
         "the version that each member reports",
         required=("binary",),
-        optional=("target", "from"),
+        optional=("target", "from", "here"),
         default_target="etcd",
     ),
     "save-snapshot": StepKind(

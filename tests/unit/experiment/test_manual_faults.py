@@ -9,7 +9,8 @@ from ha.cluster.cluster import Cluster
 from ha.cluster.plan import plan
 from ha.concurrency import background
 from ha.experiment.manual_faults import PORT, ManualFaults
-from ha.spec import Etcd, Fault, NodeGroup, Target, Topology
+from ha.history import StepEvent
+from ha.spec import Etcd, Fault, NodeGroup, Step, Target, Topology
 from ha.world import Address
 from ha.world.sim import open_world, simulate
 
@@ -57,5 +58,20 @@ def test_detached_fault_without_evidence_does_not_stay() -> None:
         [event] = msgspec.json.decode(await send(b"detach " + _fault("pause", "etcd-leader")))  # no node has booted
         assert not event["attested"]
         assert manual.injected[0].ended.is_set()
+
+    _with_listener(test)
+
+
+def test_a_step_is_checked_run_and_reported() -> None:
+    async def test(manual, send) -> None:
+        seen = []
+        manual.on_event = seen.append
+        for step in (Step(step="stop"), Step(step="stop", target=Target(select="worker-9"))):
+            assert await send(b"step " + msgspec.json.encode(step)) == b""
+        begin = await send(b"step " + msgspec.json.encode(Step(step="wait")))  # no node is on, and the client leaves
+        assert msgspec.json.decode(begin)["event"] == "step-begin"
+        event = await manual.steps(TOPOLOGY).run(Step(step="start", target=Target(select=NODE)))
+        assert (event.index, event.outcome) == (1, "ok")
+        assert [one.outcome for one in seen if isinstance(one, StepEvent)] == ["interrupted", "ok"]
 
     _with_listener(test)
