@@ -215,13 +215,19 @@ class Processes(Protocol):
         ...
 
     def execute(
-        self, argv: Sequence[str], *, env: Mapping[str, str] | None = None, disk_faults: bool = False
+        self,
+        argv: Sequence[str],
+        *,
+        env: Mapping[str, str] | None = None,
+        disk_faults: bool = False,
+        network_admin: bool = False,
     ) -> NoReturn:
         """Replace the calling process with the executable at the path ``argv[0]``, as execve(2) does.
 
         The process keeps its pid, name, labels, node and log. Its working directory is the disk of this process, and
         `env` is its whole environment. Faults that work inside a process no longer affect it. With `disk_faults`, slow
         disks and disk errors still do. Then every sync takes about 0.1 ms longer.
+        With `network_admin` it may change the addresses of its node and send raw packets, on a network of namespaces.
 
         On a network of namespaces, all link faults affect it. On loopback, its connections to other nodes are disturbed
         at the other end, if it dials from `external_source` or to a listener with `identify`.
@@ -357,6 +363,14 @@ class World(Protocol):
     @property
     def shared_subnet(self) -> str:
         """See `Host.shared_subnet`."""
+        ...
+
+    def virtual_address(self, *published_ports: int) -> str:
+        """An address that nodes can hold in turn. Other programs of this machine reach only the published ports."""
+        ...
+
+    async def holds_address(self, node: str) -> bool:
+        """Report whether a node that is on has the virtual IP, as ``ip address`` on it would."""
         ...
 
     def outside(self, ip: str) -> str:

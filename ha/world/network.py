@@ -59,6 +59,7 @@ class Network(Dialler, Protocol):
         identify: bool = False,
         tls: Credentials | None = None,
         allow_anonymous: bool = False,
+        virtual: bool = False,
     ) -> Listener:
         """Listen on the address of this process. Raises OSError when the port is taken.
 
@@ -69,7 +70,20 @@ class Network(Dialler, Protocol):
 
         `tls`: clients must use TLS, and send first. They need a certificate from that authority.
         `allow_anonymous` also accepts clients without one. The first receive sets the stream's ``identity``.
+
+        `virtual`: also accept connections to the virtual IP, whenever this node holds it.
         """
+        ...
+
+    def hold_address(self, ip: str) -> None:
+        """Add `World.virtual_address` to this node, and announce it to the others. Call again to announce again.
+
+        Several nodes may hold it at once. It outlives this process, but not a power cut. Raises OSError.
+        """
+        ...
+
+    def release_address(self, ip: str) -> None:
+        """Remove the virtual IP from this node, if it holds it. Raises OSError."""
         ...
 
     async def serve_datagrams(self, port: int, respond: Callable[[bytes], bytes]) -> None:

@@ -171,7 +171,12 @@ class NodeProcesses:
         return self._zygote.exits(lambda exited: exited.exit)
 
     def execute(
-        self, argv: Sequence[str], *, env: Mapping[str, str] | None = None, disk_faults: bool = False
+        self,
+        argv: Sequence[str],
+        *,
+        env: Mapping[str, str] | None = None,
+        disk_faults: bool = False,
+        network_admin: bool = False,
     ) -> NoReturn:
         """Only the standard streams stay open. `ha.world.real.lifeline` still applies, since it survives execve."""
         self._directory.mkdir(parents=True, exist_ok=True)
@@ -181,7 +186,7 @@ class NodeProcesses:
         if disk_faults:
             self._intercept_syncs()
         if self._has_namespaces:
-            forbid_capabilities()
+            forbid_capabilities(network_admin=network_admin)
         os.execve(argv[0], list(argv), env or {})  # noqa: S606  (no shell is the point)
 
     async def listen(self) -> Listener | None:

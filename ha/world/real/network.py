@@ -34,6 +34,8 @@ from ha.world.real.socket_copy import copy_socket
 from ha.world.real.socket_owners import NodeFinder, find_socket, is_trusted_sender
 from ha.world.real.sockets import SocketListener, SocketStream
 from ha.world.real.tls import TlsClient, TlsStream, server_context, version_of
+from ha.world.real.virtual_address import Announcements, virtual_address
+from ha.world.virtual_address import VirtualStream, wait_holder
 
 _IP_BIND_ADDRESS_NO_PORT = 24
 _GUARD_PORT = 61046  # above the ephemeral ports, and needs no privileges
@@ -128,11 +130,14 @@ class LoopbackNetwork:
         *,
         tls: Mapping[int, Credentials] | None = None,
         wall_clock: Callable[[], float] = time.time,
+        announcements: Announcements | None = None,
     ) -> None:
         """`routes` are those of its process, None for a client. `disks`: the directory of all disks.
 
         `tls`: the default credentials of `dial`, by server port.
+        `announcements`: those of the virtual IP. Without them it is dialled like any address, and reaches its relay.
         """
+        self._announcements, self._virtual_address = announcements, virtual_address(address)
         self._tls = tls or {}
         self._wall_clock = wall_clock
         self._tls_client = cache(lambda credentials, _version: TlsClient(credentials, wall_clock))
@@ -145,13 +150,35 @@ class LoopbackNetwork:
     async def dial(self, address: Address, *, tls: Credentials | None = None) -> Stream:
         tls = tls or self._tls.get(address.port)
         if tls is None:
-            return await self._connect(address)
+            return await self._open(address)
         client = self._tls_client(tls, version_of(tls))
         try:
-            return await client.connect(await self._connect(address), address)
+            return await client.connect(await self._open(address), address)
         except ConnectionRefusedError:
             client.forget(address)
             raise
+
+    async def _open(self, address: Address) -> SocketStream | RoutedStream | VirtualStream:
+        if self._announcements is None or address.ip != self._virtual_address:
+            return await self._connect(address)
+        holder = await wait_holder(self._resolve)
+        return VirtualStream(await self._connect(Address(holder, address.port)), holder, self._resolve)
+
+    def _resolve(self) -> str | None:
+        assert self._announcements is not None, "see `_open`"
+        for holder in self._announcements.holders():
+            route = None if self._routes is None else self._routes.find(holder)
+            if route is None or not route.back.is_cut:
+                return holder
+        return None
+
+    def hold_address(self, ip: str) -> None:  # noqa: ARG002  (a world has only one)
+        assert self._announcements is not None, "only a node holds an address"
+        self._announcements.add(self._address)
+
+    def release_address(self, ip: str) -> None:  # noqa: ARG002
+        assert self._announcements is not None, "only a node holds an address"
+        self._announcements.remove(self._address)
 
     async def _connect(self, address: Address) -> SocketStream | RoutedStream:
         route = None if self._routes is None else self._routes.find(address.ip)
@@ -175,6 +202,7 @@ class LoopbackNetwork:
         identify: bool = False,
         tls: Credentials | None = None,
         allow_anonymous: bool = False,
+        virtual: bool = False,
     ) -> Listener:
         """With port 0 the kernel chooses a free one."""
         secure = None if tls is None else self._tls_server(tls, allow_anonymous=allow_anonymous)
@@ -183,7 +211,8 @@ class LoopbackNetwork:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if address is not None:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-            await sock.bind((address or self._address, self._port(port)))
+            own = "" if virtual and self.is_private else self._address  # every address of the node's namespace
+            await sock.bind((address or own, self._port(port)))
             sock.listen(_BACKLOG)
         except BaseException:
             sock.close()

@@ -32,6 +32,7 @@ import trio
 from ha.world import EXPIRED, Address, Credentials, Identity
 from ha.world.real.routed_stream import RoutedStream
 from ha.world.real.sockets import SocketStream
+from ha.world.virtual_address import VirtualStream
 
 WARM_UP = "warm-up"
 _X509_V_FLAG_NO_CHECK_TIME = 0x200000
@@ -84,7 +85,7 @@ class TlsStream(trio.abc.HalfCloseableStream):
 
     def __init__(
         self,
-        transport: SocketStream | RoutedStream,
+        transport: SocketStream | RoutedStream | VirtualStream,
         context: ssl.SSLContext,
         wall_clock: Callable[[], float],
         server: str | None = None,
@@ -217,7 +218,7 @@ class TlsClient:
         """Forget the session with a server that has stopped."""
         self._sessions.pop(server, None)
 
-    async def connect(self, transport: SocketStream | RoutedStream, server: Address) -> TlsStream:
+    async def connect(self, transport: SocketStream | RoutedStream | VirtualStream, server: Address) -> TlsStream:
         """Raises OSError. Closes the transport on any failure."""
         try:
             await self._wait_session(server)

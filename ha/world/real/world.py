@@ -21,6 +21,7 @@ Afterwards the run directory contains ``logs/<node>/<process>.log`` (with ``logs
 
 from __future__ import annotations
 
+import errno
 import os
 import random
 import shutil
@@ -28,7 +29,9 @@ import sys
 import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from importlib import import_module
+from math import inf
 from pathlib import Path
 from typing import Literal
 
@@ -36,6 +39,7 @@ import trio
 
 from ha.world import (
     CLIENTS,
+    Address,
     Authority,
     Credentials,
     Delay,
@@ -57,13 +61,14 @@ from ha.world.real.disturbances import Disturbances
 from ha.world.real.host import Log, NoProcesses, RealHost, open_log
 from ha.world.real.log_watch import wait_line
 from ha.world.real.namespaces.access import ClientNetwork, InsideSockets, inside, outside
-from ha.world.real.namespaces.forwarder import Forwarder
+from ha.world.real.namespaces.forwarder import Forwarder, relay
 from ha.world.real.namespaces.link_disturbances import LinkDisturbances
 from ha.world.real.network import LoopbackNetwork, Subnet, shared_subnet
 from ha.world.real.resource_usage import proportional_set_size
 from ha.world.real.routes import Routes
 from ha.world.real.shared_memory import SharedMemory
 from ha.world.real.tls import WARM_UP
+from ha.world.real.virtual_address import Announcements, virtual_address
 from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import WorldLostError, ZygoteClient
 from ha.world.real.zygote.process import ZygoteProcess
@@ -91,6 +96,10 @@ class RealWorld:
         self._holds: dict[str, Holds] = {}
         self._client_delays: list[Delay] = []
         self._closing: trio.Event | None = None
+        self._announcements = Announcements(self._directory)
+        self._virtual_ports: set[int] = set()
+        self._publish, self._to_publish = trio.open_memory_channel[int](inf)
+        self._relaying = trio.CancelScope()
 
     def address(self, node: str) -> str:
         """Raises LookupError."""
@@ -99,6 +108,30 @@ class RealWorld:
     @property
     def shared_subnet(self) -> str:
         return shared_subnet(self._subnet.node_subnet(0))
+
+    def virtual_address(self, *published_ports: int) -> str:
+        for port in set(published_ports) - self._virtual_ports:
+            self._virtual_ports.add(port)
+            self._publish.send_nowait(port)
+        return virtual_address(next(iter(self._setup.nodes.values())))
+
+    async def holds_address(self, node: str) -> bool:
+        return bool(await self.processes(node)) and self.address(node) in self._announcements.holders()
+
+    async def relay_virtual_address(self) -> None:
+        """Serve the published ports of the virtual IP to other programs of the machine, until `aclose`."""
+
+        async def accept(address: Address) -> None:
+            outer = LoopbackNetwork(ip := self.outside(address.ip))
+            dial = partial(self._client_network(ip, None, protocol.OBSERVERS).dial, address)
+            async with await outer.listen(address.port) as listener:
+                while True:
+                    nursery.start_soon(relay, outer, await listener.accept(), dial)
+
+        with self._relaying:
+            async with trio.open_nursery() as nursery:
+                async for port in self._to_publish:
+                    nursery.start_soon(accept, Address(self.virtual_address(), port))
 
     def outside(self, ip: str) -> str:
         return ip
@@ -152,14 +185,16 @@ class RealWorld:
 
     def _client_network(self, address: str, tls: Mapping[int, Credentials] | None, node: str) -> LoopbackNetwork:
         if node != CLIENTS or not self._client_delays:
-            return LoopbackNetwork(address, tls=tls)
+            return LoopbackNetwork(address, tls=tls, announcements=self._announcements)
         nodes, subnets, shared = self._setup.nodes, self._setup.subnets, SharedMemory([])
         jitter = random.Random(self._setup.seed)  # noqa: S311  (reproducible on purpose)
         routes = Routes(CLIENTS, nodes, subnets, shared=shared, random=jitter, spawn=trio.lowlevel.spawn_system_task)
         routes.set_active([protocol.ActiveDisturbance(i, delay) for i, delay in enumerate(self._client_delays)])
-        return LoopbackNetwork(address, routes, tls=tls)
+        return LoopbackNetwork(address, routes, tls=tls, announcements=self._announcements)
 
     async def boot(self, node: str, name: str, program: str, config: bytes) -> ProcessInfo:
+        if self._virtual_ports and not await self.processes(node):
+            self._announcements.remove(self.address(node))  # it was off
         return await self._zygote.start(node, name, program, config, {}, boot=True)
 
     async def set_holds(self, node: str, holds: Holds) -> None:
@@ -182,7 +217,10 @@ class RealWorld:
 
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         with trio.move_on_after(_SIGNAL_S):
-            return await self._zygote.signal(node, process, signal, observe=True)
+            evidence = await self._zygote.signal(node, process, signal, observe=True)
+            if signal == "kill" and process is None:
+                self._announcements.remove(self.address(node))
+            return evidence
         raise NotAttestedError(f"{signal} of {process or 'all'} on {node}: no effect within {_SIGNAL_S:g} s")
 
     async def wait_log(self, process: str, text: str) -> Evidence:
@@ -244,6 +282,7 @@ class RealWorld:
                 self._closing.set()
 
     async def _close(self) -> None:
+        self._relaying.cancel()
         try:
             if not isinstance(self._zygote.ready, protocol.Ready):
                 self._process.kill()  # it has no children yet
@@ -253,6 +292,7 @@ class RealWorld:
         finally:
             await self._zygote.aclose()
             self._subnet.release()
+            self._announcements.clear()
             if self._pki.exists():
                 shutil.rmtree(self._pki)
 
@@ -304,6 +344,17 @@ class NamespacesWorld(RealWorld):
 
     def outside(self, ip: str) -> str:
         return outside(ip) if ip.startswith(inside(f"{self._subnet.prefix}.")) else ip
+
+    async def holds_address(self, node: str) -> bool:
+        """Only a node that has an address can bind a socket to it."""
+        try:
+            with await self._sockets.take(node) as sock:
+                await sock.bind((self.virtual_address(), 0))
+        except OSError as error:
+            if error.errno not in (errno.ENETDOWN, errno.EADDRNOTAVAIL):
+                raise
+            return False
+        return True
 
     def _client_network(self, address: str, tls: Mapping[int, Credentials] | None, node: str) -> LoopbackNetwork:
         return ClientNetwork(address, self._sockets, node, tls, self._forwarder.catch_up)
@@ -411,6 +462,7 @@ async def open_world(
                 with body:
                     await world.start()
                     nursery.start_soon(world.serve)
+                    nursery.start_soon(world.relay_virtual_address)
                     yield world
             finally:
                 await world.aclose()

@@ -12,7 +12,8 @@ import trio
 from ha.world import Address, CopyResult, Credentials, Identity, Stream
 from ha.world.copying import copy_streams
 from ha.world.sim.tls import Peer, SimTls
-from ha.world.sim.wire import WINDOW_BYTES, Pipe, Wire
+from ha.world.sim.wire import VIRTUAL_ADDRESS, WINDOW_BYTES, Pipe, Wire
+from ha.world.virtual_address import VirtualStream, wait_holder
 
 BACKLOG = 1024
 """As in the real world."""
@@ -173,15 +174,22 @@ class SimNetwork:
         self.tls: Mapping[int, Credentials] = {}
         """The default credentials of `dial`, by server port."""
 
-    async def dial(self, address: Address, *, tls: Credentials | None = None) -> SimStream:
+    async def dial(self, address: Address, *, tls: Credentials | None = None) -> SimStream | VirtualStream:
         """Connect. This takes one round trip, once neither direction is cut."""
+        if address.ip != VIRTUAL_ADDRESS:
+            return await self._connect(address, address.ip, tls)
+        resolve = partial(self.wire.resolve, self._node_ip)
+        holder = await wait_holder(resolve)
+        return VirtualStream(await self._connect(Address(holder, address.port), address.ip, tls), holder, resolve)
+
+    async def _connect(self, address: Address, dialled_ip: str, tls: Credentials | None) -> SimStream:
         retry_s = _FIRST_RETRY_S
-        while (stream := await self._handshake(address, tls)) is None:
+        while (stream := await self._handshake(address, dialled_ip, tls)) is None:
             await trio.sleep(retry_s)
             retry_s *= 2
         return stream
 
-    async def _handshake(self, address: Address, tls: Credentials | None) -> SimStream | None:
+    async def _handshake(self, address: Address, dialled_ip: str, tls: Credentials | None) -> SimStream | None:
         """Return None if the listener's backlog is full. Linux then drops the request, and the client repeats it."""
         self._check_attached()
         wire, here, there = self.wire, self._node_ip, self.wire.node_addresses.get(address.ip, address.ip)
@@ -197,7 +205,7 @@ class SimNetwork:
         out, back = wire.connect(here, there)
         mine = SimStream(self, out, back, str(address))
         if tls := tls or self.tls.get(address.port):
-            mine.hello = self._handshakes.hello(tls, address.ip)
+            mine.hello = self._handshakes.hello(tls, dialled_ip)
         theirs = SimStream(listener.owner, back, out, f"{self.ip}:{_FIRST_PORT + out.number % _PORTS}")
         try:
             listener.offer(theirs)
@@ -215,6 +223,7 @@ class SimNetwork:
         identify: bool = False,  # noqa: ARG002  (see `ha.world`)
         tls: Credentials | None = None,
         allow_anonymous: bool = False,
+        virtual: bool = False,  # noqa: ARG002  (diallers resolve the address)
     ) -> SimListener:
         assert address is None, "simulated nodes share no addresses"
         self._check_attached()
@@ -228,6 +237,16 @@ class SimNetwork:
             verify = partial(self._handshakes.accept, server=tls, allow_anonymous=allow_anonymous)
         self.wire.listeners[own] = listener = SimListener(self, own, verify)
         return listener
+
+    def hold_address(self, ip: str) -> None:
+        self.release_address(ip)
+        if self._is_attached():
+            self.wire.holders[self._node_ip] = None
+
+    def release_address(self, ip: str) -> None:
+        assert ip == VIRTUAL_ADDRESS, "a world has one virtual IP"
+        if self._is_attached():
+            self.wire.holders.pop(self._node_ip, None)
 
     async def serve_datagrams(self, port: int, respond: Callable[[bytes], bytes]) -> None:  # noqa: ARG002  (no sender)
         await trio.sleep_forever()

@@ -36,6 +36,8 @@ WINDOW_BYTES = 256 * 1024
 _LATENCY_S = _QUEUEING_S = 0.0002
 """Latency of a segment: a constant, and a random queueing delay with this mean."""
 
+VIRTUAL_ADDRESS = "10.63.0.1"
+
 _Direction: TypeAlias = tuple[str, str]
 """A link, by IP addresses: (from, to)."""
 
@@ -79,6 +81,8 @@ class Wire:
         self.node_addresses: dict[str, str] = {}
         """Maps the own address of a process to that of its node, since links connect nodes."""
         self.expiries: Expiries = {}
+        self.holders: dict[str, None] = {}
+        """The nodes that hold the virtual IP, the latest announcement last."""
         self._silent: set[str] = set()
         self._links: dict[_Direction, _Link] = {}
         self._changed = trio.Event()
@@ -102,6 +106,10 @@ class Wire:
     def is_cut(self, source: str, destination: str) -> bool:
         return self.link(source, destination).cuts > 0
 
+    def resolve(self, dialler: str) -> str | None:
+        """Return the holder of the virtual IP that a node has heard last. See `ha.world.virtual_address`."""
+        return next((holder for holder in reversed(self.holders) if not self.is_cut(holder, dialler)), None)
+
     def arrival(self, link: _Link, now: float, size_bytes: int) -> float:
         """When data that is sent now arrives, unless the link is cut."""
         random = self.random.random
@@ -122,6 +130,7 @@ class Wire:
 
     def silence(self, ip: str) -> None:
         """Cut all links of a node that lost its power."""
+        self.holders.pop(ip, None)
         if ip not in self._silent:
             self._silent.add(ip)
             for direction, link in self._links.items():

@@ -55,7 +55,7 @@ from ha.world.sim.streams import reseed
 from ha.world.sim.throttles import SimThrottles
 from ha.world.sim.tls import SimAuthority
 from ha.world.sim.trace import Trace
-from ha.world.sim.wire import Wire
+from ha.world.sim.wire import VIRTUAL_ADDRESS, Wire
 
 LogLine: TypeAlias = tuple[float, str, str, str, dict[str, object]]
 """Time, node, process, message, fields."""
@@ -186,6 +186,12 @@ class SimWorld:
     @property
     def shared_subnet(self) -> str:
         return ""
+
+    def virtual_address(self, *_published_ports: int) -> str:
+        return VIRTUAL_ADDRESS
+
+    async def holds_address(self, node: str) -> bool:
+        return self.address(node) in self.wire.holders and bool(self.running(node))
 
     def outside(self, ip: str) -> str:
         return ip

@@ -17,6 +17,7 @@ import trio
 from ha.world import CLIENTS, Address, Credentials, Listener
 from ha.world.real.network import LoopbackNetwork
 from ha.world.real.sockets import SocketStream
+from ha.world.real.virtual_address import add_to_device, remove_from_device
 from ha.world.real.zygote.client import ZygoteClient
 from ha.world.real.zygote.protocol import OBSERVERS, OpenSockets
 
@@ -37,6 +38,12 @@ class NodeNetwork(LoopbackNetwork):
     """The network of a process of a node. It may listen on every port, and no other user can reach it."""
 
     is_private = True
+
+    def hold_address(self, ip: str) -> None:
+        add_to_device(ip)
+
+    def release_address(self, ip: str) -> None:
+        remove_from_device(ip)
 
 
 class InsideSockets:

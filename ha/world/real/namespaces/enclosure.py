@@ -150,8 +150,8 @@ def unmount_hosts() -> None:
     syscalls.unmount(_HOSTS)
 
 
-def forbid_capabilities() -> None:
+def forbid_capabilities(*, network_admin: bool = False) -> None:
     """Drop the capabilities over the namespaces, also for the programs that this process executes."""
     kept = _ROOT_FILE_ACCESS if os.getuid() == 0 else ()
-    syscalls.limit_capabilities(kept)
+    syscalls.limit_capabilities([*kept, *((syscalls.CAP_NET_ADMIN, syscalls.CAP_NET_RAW) if network_admin else ())])
     syscalls.forbid_new_privileges()

@@ -33,9 +33,7 @@ from ha.world.real.namespaces import connections, syscalls
 from ha.world.real.namespaces.netlink import LOOPBACK, Netlink, veth_peer
 from ha.world.real.namespaces.refusals import step
 from ha.world.real.namespaces.switch import Port, Switch
-
-DEVICE = "eth0"
-"""The name of the network device in every node."""
+from ha.world.real.virtual_address import DEVICE
 
 _DEVICE_INDEX = 2
 _BRIDGE, _DETOUR, _INLET, _FIRST_PORT = 2, 3, 4, 10

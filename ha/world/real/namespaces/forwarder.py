@@ -11,7 +11,7 @@ them, so it dials such an address from a node that listens on it.
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import NoReturn
 
@@ -33,6 +33,28 @@ _CLOSE_S = 30.0
 """How long a client may keep a connection that the server has ended."""
 _DATAGRAM_IDLE_S = 10.0
 _DATAGRAM_BYTES_MAX = 65535
+
+
+async def relay(net: LoopbackNetwork, client: Stream, dial: Callable[[], Awaitable[Stream]]) -> None:
+    """Relay between a client of the machine and a new connection to its server. Closes both."""
+
+    async def copy(source: Stream, sink: Stream) -> None:
+        with suppress(trio.BrokenResourceError):
+            if await net.copy(source, sink, lambda _size: None) == "end":
+                await sink.send_eof()
+                return
+        nursery.cancel_scope.cancel()
+
+    async with client:
+        try:
+            with trio.fail_after(_CONNECT_S):
+                server = await dial()
+        except (OSError, trio.TooSlowError):
+            return  # the client sees the connection close
+        async with server, trio.open_nursery() as nursery:
+            nursery.start_soon(copy, client, server)
+            await copy(server, client)
+            nursery.cancel_scope.deadline = trio.current_time() + _CLOSE_S
 
 
 class Forwarder:
@@ -103,30 +125,14 @@ class Forwarder:
         return await connect(await self._sockets.take(port.dial_from, kind), port.address)
 
     async def _accept(self, port: Port, started: Callable[[], None], connections: trio.Nursery) -> NoReturn:
+        async def dial() -> Stream:
+            return SocketStream(await self._open_socket(port))
+
         net = LoopbackNetwork(outside(port.address.ip))
         async with await net.listen(port.address.port) as listener:
             started()
             while True:
-                connections.start_soon(self._relay, net, await listener.accept(), port)
-
-    async def _relay(self, net: LoopbackNetwork, client: Stream, port: Port) -> None:
-        async def copy(source: Stream, sink: Stream) -> None:
-            with suppress(trio.BrokenResourceError):
-                if await net.copy(source, sink, lambda _size: None) == "end":
-                    await sink.send_eof()
-                    return
-            nursery.cancel_scope.cancel()
-
-        async with client:
-            try:
-                with trio.fail_after(_CONNECT_S):
-                    server = SocketStream(await self._open_socket(port))
-            except (OSError, trio.TooSlowError):
-                return  # the client sees the connection close
-            async with server, trio.open_nursery() as nursery:
-                nursery.start_soon(copy, client, server)
-                await copy(server, client)
-                nursery.cancel_scope.deadline = trio.current_time() + _CLOSE_S
+                connections.start_soon(relay, net, await listener.accept(), dial)
 
     async def _serve_datagrams(self, port: Port, started: Callable[[], None]) -> NoReturn:
         sessions: dict[Address, trio.socket.SocketType] = {}

@@ -15,7 +15,7 @@ _ERROR, _DONE = 2, 3
 _REQUEST, _ACKNOWLEDGE, _REPLACE, _CREATE = 1, 4, 0x100, 0x400
 DUMP = 0x300
 _NEW_LINK, _DELETE_LINK, _GET_LINK, _SET_LINK, _NEW_ADDRESS, _NEW_ROUTE = 16, 17, 18, 19, 20, 24
-_NEW_NEIGHBOUR, _DELETE_NEIGHBOUR = 28, 29
+_DELETE_ADDRESS, _NEW_NEIGHBOUR, _DELETE_NEIGHBOUR = 21, 28, 29
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MASTER, _IFLA_PROTINFO, _IFLA_LINKINFO, _IFLA_STATS64 = 1, 3, 10, 12, 18, 23
 _IFLA_OPERSTATE, _IFLA_NET_NS_FD, _IFLA_GSO_MAX_SEGS, _OPERSTATE_UP = 16, 28, 40, 6
 _IFLA_INFO_KIND, _IFLA_INFO_DATA, _VETH_INFO_PEER, _IFLA_BR_MCAST_SNOOPING = 1, 2, 1, 23
@@ -101,6 +101,10 @@ class Netlink:
     def add_address(self, index: int, address: str, prefix_length: int) -> None:
         body = struct.pack("4BI", socket.AF_INET, prefix_length, 0, 0, index)
         self.request(_NEW_ADDRESS, body + _field(_IFA_LOCAL, socket.inet_aton(address)), _CREATE)
+
+    def delete_address(self, index: int, address: str) -> None:
+        body = struct.pack("4BI", socket.AF_INET, 32, 0, 0, index)
+        self.request(_DELETE_ADDRESS, body + _field(_IFA_LOCAL, socket.inet_aton(address)))
 
     def add_local_route(self, subnet: IPv4Network, source: str) -> None:
         """Make every address of a subnet local (AnyIP). A socket that is not bound reaches them from `source`."""

@@ -43,6 +43,7 @@ from ha.world.real.network import LoopbackNetwork
 from ha.world.real.routes import Routes
 from ha.world.real.shared_memory import SharedMemory
 from ha.world.real.sync_interception import intercept_syncs
+from ha.world.real.virtual_address import Announcements
 from ha.world.real.zygote.client import ZygoteClient
 from ha.world.real.zygote.programs import Program
 from ha.world.real.zygote.protocol import ActiveDisturbance, ClockError, Setup
@@ -171,7 +172,7 @@ def _new_host(spec: ChildSpec, log: Log, spawn: Callable[..., None]) -> tuple[Re
         process=spec.name,
         address=spec.address,
         subnet=setup.subnets[spec.node],
-        net=LoopbackNetwork(spec.address, routes, disks, wall_clock=clock.now)
+        net=LoopbackNetwork(spec.address, routes, disks, wall_clock=clock.now, announcements=Announcements(disks.parent))
         if spec.fabric is None
         else NodeNetwork(spec.address, wall_clock=clock.now),
         disk=RealDisk(directory, disk_faults),
