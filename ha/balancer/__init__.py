@@ -21,6 +21,8 @@ Otherwise it is hardened:
     config      the settings                            checks      one health check
     balancer    schedules checks, and relays            backends    states, selection, ejection: pure
     statistics  /stats, /metrics, /healthz              haproxy     the real HAProxy in its place
+    vrrp        a virtual IP for several balancers      keepalived  the real keepalived in its place
+    lease       a virtual IP without any balancer
 
 Rejected: balancing requests instead of connections, because one slow parser would slow down all clients. Rejected: raw
 sockets, which double the throughput but do not exist in the simulation. Only `ha.tcp.relay` would have to change.

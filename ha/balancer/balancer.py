@@ -35,9 +35,9 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
     """Relay connections until cancelled. Raises OSError if a port is taken, ValueError if an address is malformed."""
     balancer = _Balancer(host, config)
     is_restart = config.upstream and await _record_start(host)
-    listener = await host.net.listen(config.port)
+    listener = await host.net.listen(config.port, virtual=config.virtual)
     async with listener:
-        statistics = await host.net.listen(config.stats_port)
+        statistics = await host.net.listen(config.stats_port, virtual=config.virtual)
         async with trio.open_nursery() as nursery:
             handler = statistics_handler(balancer.pool, host)
             await nursery.start(partial(http.serve, statistics, handler, log=host.log, wall_clock=host.wall_clock))

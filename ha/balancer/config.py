@@ -33,6 +33,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """Name to ``ip:port``."""
     port: int = 6443
     stats_port: int = 8404
+    virtual: bool = False
+    """Whether both ports must also listen on a virtual IP."""
     check_interval_s: _Positive = 1.0
     """From the start of one check to the start of the next. With `upstream`: from its end."""
     check_timeout_s: _Positive = 1.0

@@ -99,7 +99,7 @@ def configuration(config: BalancerConfig, address: str, subnet: str, stats_tls: 
     else:
         retries, balance = f"retries {max(1, len(config.backends) - 1)}\n    option redispatch 1", "leastconn"
         reactions = " observe layer4 error-limit 1 on-error fail-check on-marked-down shutdown-sessions"
-    guard = ""
+    guard, address = "", "*" if config.virtual else address
     if stats_tls is not None:
         guard = f" ssl crt {quote(stats_tls.certificate)} verify required ca-file {quote(stats_tls.authority)}"
     servers = "\n".join(f"    server {name} {backend} check{tls}" for name, backend in config.backends.items())

@@ -74,6 +74,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     etcd: list[str]
     """Client addresses: that of the local member (stacked etcd), or those of all members (external etcd)."""
     port: int = 6443
+    virtual: bool = False
+    """Whether it must also listen on a virtual IP."""
     secure: bool = False
     """Whether clients need credentials. False: a request without credentials is the administrator's."""
     tls: Credentials | None = None
@@ -168,7 +170,7 @@ async def run(
         health.bootstrapped = True
         await system_objects.keep()
 
-    listener = await host.net.listen(config.port, tls=config.tls, allow_anonymous=True)
+    listener = await host.net.listen(config.port, tls=config.tls, allow_anonymous=True, virtual=config.virtual)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(cache.run)
         nursery.start_soon(health.run)
