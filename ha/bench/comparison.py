@@ -226,7 +226,10 @@ def _simulate_other(name: str) -> FailureRun:
 def _describe(topology: Topology, source: str) -> ComparedTopology:
     machines, system = dict(Counter(topology.node_roles.values())), SystemRecord.of(topology)
     etcd = topology.etcd.topology if system is None else ""
-    return ComparedTopology(name=topology.name, source=source, etcd=etcd, machines=machines, system=system)
+    placement = topology.load_balancer.placement
+    return ComparedTopology(
+        name=topology.name, source=source, etcd=etcd, machines=machines, system=system, placement=placement
+    )
 
 
 def _row(spec: Comparison, failure: ComparedFailure) -> ComparedRow:

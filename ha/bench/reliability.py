@@ -4,8 +4,8 @@ A stacked machine has an API server and an etcd member, so losing it loses both.
 different machines: there are more machines, so more of them fail, but each loses less.
 
 The rule of `is_stopped` gives the probability in closed form, as a sum over the numbers of machines that are down. A
-Monte Carlo simulation of machines that fail and return checks it. Failovers are left out. So is the load balancer,
-since every topology with several control planes has one.
+Monte Carlo simulation of machines that fail and return checks it. Failovers are left out. So is the front:
+`ha.report.comparison_yearly` adds both.
 """
 
 from __future__ import annotations

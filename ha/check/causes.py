@@ -30,7 +30,7 @@ from ha.spec.vocabulary import CLIENTS
 
 _CALM_S = 0.25
 """Clients have recovered if a request succeeds promptly this long after the last one that did not."""
-_API_PATH = ("etcd", "kube-apiserver", "load-balancer")
+_API_PATH = ("etcd", "kube-apiserver", "load-balancer", "virtual-ip")
 
 
 def is_crash(fault: FaultRecord | FaultEvent) -> bool:
@@ -155,7 +155,7 @@ def _sufficient(
             hosts = {node.name for node in nodes if component in node.components}
             hits = [(fault, hosts.intersection(hit_nodes(fault, component, nodes))) for fault in active]
             remaining = hosts.difference(*(hit for _, hit in hits))
-            if len(remaining) <= (len(hosts) // 2 if component == "etcd" else 0):
+            if component != "virtual-ip" and len(remaining) <= (len(hosts) // 2 if component == "etcd" else 0):
                 involved = [fault for fault, hit in hits if hit]
                 until_s = min([window.end_s, *(in_force(fault).end_s for fault in involved)])
                 found += [(fault, Window(at_s, until_s)) for fault in involved]

@@ -79,6 +79,8 @@ def _component_exits(events: Sequence[Event], nodes: Sequence[NodeRecord]) -> li
 def _is_reaction(end: ComponentExit, faults: Sequence[FaultRecord]) -> bool:
     if end.cause in (STOPPED_BY_STEP, REMOVED):
         return True
+    if (end.process, end.cause) == ("virtual-ip", LOST_LEASE):
+        return True
     if end.process in _LEADS_BY_LEASE and end.cause in (LOST_LEASE, NO_API_SERVER, None):
         return True  # None: histories of earlier releases have no causes
     is_documented = end.cause in (FAILED_PROBE, USER_PROGRAM) or (end.cause, end.process) == (NO_ETCD, "kube-apiserver")

@@ -18,6 +18,7 @@ from ha.history import (
     NodeReady,
     ReadyChange,
     StepEvent,
+    VirtualIpChange,
 )
 
 
@@ -56,6 +57,8 @@ def _health(event: Event) -> tuple[str, str, bool] | None:
             return "kube-apiserver", event.node, event.ready
         case BackendChange():
             return "backend", event.backend, event.up
+        case VirtualIpChange():
+            return "virtual-ip", "", len(event.holders) == 1
         case NodeCondition():
             return "node", event.node, event.ready == "True"
         case NodeReady():

@@ -23,8 +23,8 @@ from ha.cli.json_output import show_json
 from ha.cli.local_clusters import Condition, DamagedError, LocalCluster, existing_cluster, local_clusters
 from ha.cli.system_status import SystemReport
 from ha.cluster.cluster_state import ClusterState
-from ha.cluster.ports import KUBE_PROXY
-from ha.cluster.view import MemberStatus, leader_of, member_status
+from ha.cluster.ports import KUBE_PROXY, LOAD_BALANCER_STATS
+from ha.cluster.view import MemberStatus, fetch, leader_of, member_status
 from ha.concurrency import gather
 from ha.etcd import REFUSED, SERVING
 from ha.history.result import NodeRecord
@@ -34,6 +34,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE
 from ha.report.membership import REMOVED
 from ha.report.quorum import alarm_text, quorum_loss
+from ha.report.observed import holders_text
 from ha.system.state import SystemState
 from ha.world import Address, Network
 from ha.world.real.network import LoopbackNetwork
@@ -87,6 +88,8 @@ class ClusterReport(msgspec.Struct, frozen=True, kw_only=True):
     """Those of etcd, such as NOSPACE."""
     removed: list[str] = []
     """The nodes that steps have removed. They are not in `nodes`."""
+    virtual_ip_holders: list[str] | None = None
+    """More than one is a split brain. None: the cluster has no virtual IP, or its holders are unknown."""
 
     @property
     def leader(self) -> str | None:
@@ -128,7 +131,7 @@ async def _query_cluster(state: ClusterState) -> ClusterReport:
             name=record.name,
             role=record.role,
             address=record.address,
-            ready=_ready(record, responses.conditions, balances=responses.balances),
+            ready=_ready(record, responses.conditions, balances=record.name in responses.balancers),
             api_server=responses.api_server(record.name),
             etcd=responses.etcd(record.name, leader),
             proxy=responses.proxies.get(record.name),
@@ -142,6 +145,7 @@ async def _query_cluster(state: ClusterState) -> ClusterReport:
     healthy = (
         leader is not None
         and all(responses.ready.values())
+        and (not state.shape.has_virtual_ip or len(responses.holders or ()) == 1)
         and all(node.ready in (None, "True") and node.proxy in (None, "ok") for node in nodes)
         and all(node in answers and (node in state.learners or not answers[node].is_learner) for node in state.members)
         and not alarms
@@ -164,6 +168,7 @@ async def _query_cluster(state: ClusterState) -> ClusterReport:
         quorum_loss=lost_quorum(responses.members, state.learners),
         alarms=alarms,
         removed=state.removed,
+        virtual_ip_holders=responses.holders,
     )
 
 
@@ -176,7 +181,9 @@ class _Responses:
         """Readiness of the API server by node; of the endpoint under the key ""."""
         self.proxies: dict[str, str] = {}
         self.conditions: dict[str, str] | None = None
-        self.balances = False
+        self.balancers: set[str] = set()
+        """The nodes whose load balancer responds."""
+        self.holders: list[str] | None = None
         self._state = state
         self._net = LoopbackNetwork("127.0.0.1", tls=state.tls)
 
@@ -188,11 +195,13 @@ class _Responses:
             for record in state.nodes:
                 if "kube-proxy" in record.components:
                     nursery.start_soon(self._query_proxy, record)
+                if record.role == "load-balancer":
+                    nursery.start_soon(self._query_balancer, record)
             if state.endpoint is not None:
                 nursery.start_soon(self._query_api_server, "", state.endpoint)
                 nursery.start_soon(self._query_conditions, state.endpoint)
-            if state.balancer_stats is not None:
-                nursery.start_soon(self._query_balancer, state.balancer_stats)
+            if state.shape.has_virtual_ip:
+                nursery.start_soon(self._query_holders)
             self.members = await query_members(state)
 
     def api_server(self, node: str) -> str | None:
@@ -217,8 +226,15 @@ class _Responses:
     async def _query_conditions(self, endpoint: str) -> None:
         self.conditions = await _conditions(self._net, Address.parse(endpoint))
 
-    async def _query_balancer(self, address: str) -> None:
-        self.balances = await _status(self._net, Address.parse(address), "/readyz") == 200
+    async def _query_balancer(self, record: NodeRecord) -> None:
+        if await _status(self._net, Address(record.address, LOAD_BALANCER_STATS), "/readyz") == 200:
+            self.balancers.add(record.name)
+
+    async def _query_holders(self) -> None:
+        """Only the background process sees the addresses of the nodes."""
+        async with aclosing(Client(self._net, Address.parse(self._state.page_address))) as client:
+            body = await fetch(client, "GET", "/virtual-ip", timeout_s=_TIMEOUT_S)
+        self.holders = None if body is None else msgspec.json.decode(body, type=list[str])
 
 
 def status(arguments: argparse.Namespace) -> int:
@@ -290,6 +306,8 @@ def render(report: Report) -> RenderableType:
         state = "" if report.endpoint_ready else " (not ready)"
         scheme = "http" if report.insecure else "https"
         lines.append(Text(f"  endpoint {scheme}://{report.endpoint}{state} · etcd leader {leader}"))
+        if (holders := report.virtual_ip_holders) is not None:
+            lines.append(Text(f"  {holders_text(holders)}", "" if len(holders) == 1 else "red"))
         lines.append(Text(f"  KUBECONFIG={report.kubeconfig}"))
     lines.append(Text(f"  live view {report.page}" if report.page else f"  {_NO_LIVE_VIEW}"))
     lines += [Text(f"  {variable}={value}") for variable, value in report.etcdctl_environment.items()]

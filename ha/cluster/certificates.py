@@ -82,24 +82,27 @@ def issue_certificates(  # noqa: C901  (one line for each certificate)
     roles = {**topology.node_roles, **(spares or {})}
     for node, role in roles.items():
         address = world.address(node)
-        if role == "load-balancer":
+        if role == "load-balancer" or topology.load_balancer.placement == "each-node":
             components[node, "load-balancer"] = admin.anonymous()
+        if node == "load-balancer":  # a single one has no kubelet
             continue
         issue(kubernetes, node, "kubelet", Identity(f"system:node:{node}", ("system:nodes",)), address)
         if role in (topology.etcd_role, "etcd"):
             issue(etcd, node, "etcd", Identity(node), address)
-        if role != "etcd":
+        if role in ("control-plane", "worker"):
             issue(kubernetes, node, "kube-proxy", Identity("system:kube-proxy"))
         if role == "control-plane":
             issue(kubernetes, node, "kube-apiserver", API_SERVER, address, *_api_addresses(world, topology))
             issue(etcd, node, "kube-apiserver-etcd-client", Identity("kube-apiserver-etcd-client"))
+            if topology.load_balancer.placement == "control-planes":  # kube-vip uses admin.conf
+                issue(kubernetes, node, "virtual-ip", Identity("kube-vip", (ADMINISTRATORS,)))
             for component in _CANDIDATES:
                 issue(kubernetes, node, component, _candidate(topology, component), address)
     by_port = {METRICS[component]: admin for component in (*_CANDIDATES, "kube-apiserver", "kubelet")}
     by_port[ETCD_CLIENT] = etcd.issue("admin", Identity("etcd-admin"))
-    if (balancer := engine_of(topology, "load_balancer")).is_real and (node := "load-balancer") in topology.node_roles:
+    for node in topology.names("load-balancer") if engine_of(topology, "load_balancer").is_real else ():
         by_port[LOAD_BALANCER_STATS] = admin
-        issue(kubernetes, node, balancer.name, Identity(balancer.name), world.address(node))
+        issue(kubernetes, node, "haproxy", Identity("haproxy"), *_front_addresses(world, topology))
     signer = None
     if engine_of(topology, "control_plane").is_real:
         front_proxy = world.authority("front-proxy")
@@ -142,9 +145,15 @@ def _candidate(topology: Topology, component: str) -> Identity:
     return Identity(f"system:{component}", (ADMINISTRATORS,) if lacks_role else ())
 
 
+def _front_addresses(world: World, topology: Topology) -> list[str]:
+    """Return the addresses of the load balancers, and the virtual IP."""
+    nodes = topology.names("worker" if topology.load_balancer.placement == "each-node" else "load-balancer")
+    return [*map(world.address, nodes), *([world.virtual_address()] if topology.has_virtual_ip else [])]
+
+
 def _api_addresses(world: World, topology: Topology) -> list[str]:
     """Return the names and addresses that all API servers share."""
-    addresses = [*_API_NAMES, *map(world.address, topology.names("load-balancer"))]
+    addresses = [*_API_NAMES, *_front_addresses(world, topology)]
     if world.shared_subnet:
         addresses.append(str(IPv4Network(world.shared_subnet)[1]))  # of the Service "kubernetes"
     return addresses

@@ -12,6 +12,7 @@ from functools import partial
 import trio
 
 from ha.check.exits import FAILED_PROBE, REMOVED, STOPPED_BY_STEP
+from ha.cluster import front
 from ha.cluster.apply import apply_manifests
 from ha.cluster.binaries import first_binary
 from ha.cluster.certificates import issue_certificates
@@ -122,6 +123,7 @@ def plan_cluster(
         cluster_token=f"ha-{name}",
         certificates=issue_certificates(world, topology, spares, expiry_time(world, topology, experiments)),
         service_subnet=world.shared_subnet,
+        virtual_ip=front.virtual_ip(world, topology),
         member_link_faults=experiments is None
         or bool(topology.sites)
         or any(hits_member_links(topology, one) for one in experiments),
@@ -191,6 +193,8 @@ class Cluster(ChangingCluster):
     async def run_observer(self, observer: Observer, host: Host, log: EventLog) -> None:
         """Run an observer until cancelled. It follows the plan, and records the changes of the members."""
         members = [partial(self.follow_members, host, log.event, log.now_s)] if self.plan.is_changeable else []
+        if self.plan.topology.has_virtual_ip:
+            members.append(partial(front.observe, self.world, lambda: self.plan, log.event, log.now_s, observer.pause))
         with self.following(lambda: observer.follow(self.plan)):
             async with background(*members):
                 await observer.run()
@@ -281,7 +285,7 @@ class Cluster(ChangingCluster):
             return [f"the certificates of {', '.join(expired)} have expired"]
         await self.refresh_members(host)
         unready = await clients.unready(self.plan, self.plan.nodes.keys() - self._off)
-        if unready:
+        if unready := unready or await front.problems(self.world, host, self.plan, self.plan.nodes.keys() - self._off):
             return unready
         if clients.endpoint is None:
             return await self._store_problems(host)

@@ -22,6 +22,7 @@ from ha.check import (
 from ha.check.checker import Checker, CheckResult, RecordedRun, in_epochs
 from ha.check.epochs import Epoch
 from ha.check.violation import Violation
+from ha.check.virtual_ip import check_virtual_ip
 from ha.cluster.engines import BALANCERS
 from ha.history import BudgetChange, EndpointsSample, MembersChange, PodRun
 from ha.spec import Scenario, Timings
@@ -142,7 +143,7 @@ def _routing(run: RecordedRun) -> Iterator[CheckResult]:
         yield CheckResult("endpoints", "after recovery the endpoints of a Service are its ready Pods", found, unproven)
 
 
-CHECKERS: Sequence[Checker] = (_abandoned_history, _store, _watches, _members, _control_plane, _routing)
+CHECKERS: Sequence[Checker] = (_abandoned_history, _store, _watches, _members, _control_plane, _routing, check_virtual_ip)
 
 
 def has_monitors(scenario: Scenario) -> bool:

@@ -12,6 +12,7 @@ from ha.cluster.cluster import Cluster
 from ha.cluster.cluster_state import ClusterState
 from ha.cluster.kubeconfig import kubeconfig
 from ha.cluster.plan import Plan
+from ha.cluster.ports import API_SERVER
 from ha.cluster.prometheus import prometheus_config
 from ha.history.result import NodeRecord
 from ha.system import Running
@@ -34,8 +35,7 @@ async def describe(cluster: Running, host: Host, state: SystemState, on_wait: Ca
     members = {node: str(address) for node, address in outside.members.items()}
     api_servers = {node: str(address) for node, address in outside.api_servers.items()}
     addresses = {node.name: node.address for node in state.nodes} | members | api_servers
-    if "load-balancer" in addresses:
-        addresses["load-balancer"] = str(outside.endpoint)
+    addresses |= {node: f"{addresses[node]}:{API_SERVER}" for node in outside.role("load-balancer")}
     return ClusterState(
         **asdict(state) | {"addresses": addresses},
         etcd=topology.etcd.topology,

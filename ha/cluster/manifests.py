@@ -74,7 +74,7 @@ def _proxy(plan: Plan, node: str, read_idle_s: float | None) -> proxy.Config:
     timings = plan.topology.timings
     return proxy.Config(
         node_name=node,
-        api_server=str(plan.endpoint),
+        api_server=str(plan.endpoint_of(node)),
         tls=plan.certificates.of(node, "kube-proxy"),
         health_port=KUBE_PROXY,
         min_sync_period_s=timings.proxy_min_sync,

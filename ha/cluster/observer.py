@@ -280,7 +280,9 @@ class Observer:
             backends, statistics = engine.parse(body) if body else ({}, None)
             if statistics is not None and self._plan.topology.is_hardened:  # upstream keeps such connections
                 self._report_stale_connections(statistics, polls)
-            for name, up, reason in tracker.update(backends, statistics.transitions if statistics else ()):
+            is_single = not self._plan.topology.has_virtual_ip  # else the transitions may be another balancer's
+            transitions = statistics.transitions if statistics and is_single else []
+            for name, up, reason in tracker.update(backends, transitions):
                 self._emit(BackendChange(at_s=self._now_s(), backend=name, up=up, reason=reason))
             await self.pause()
 

@@ -12,13 +12,13 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from ha.cluster import manifests
+from ha.cluster import front, manifests
 from ha.cluster.certificates import Certificates
 from ha.cluster.engines import BALANCERS, CONTROL_PLANES, STORES
 from ha.cluster.engines.balancer import Balancer
 from ha.cluster.engines.control_plane import ControlPlane, default_etcd_servers, time_scale
 from ha.cluster.engines.store import MemberSettings, Store
-from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS
+from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS, LOCAL_BALANCER
 from ha.cluster.probes import probe_credentials
 from ha.history.result import NodeRecord
 from ha.node import kubelet
@@ -33,10 +33,13 @@ KUBELET = "ha.node.kubelet:serve"
 _STATIC_POD_ENGINES: list[Engine[Plan]] = [*STORES.values(), CONTROL_PLANES["embedded"]]
 STATIC_POD_IMAGES = manifests.images(dict(sorted(one for e in _STATIC_POD_ENGINES for one in e.programs.items())))
 """Image to program, for the cluster's static pods only."""
+_FRONT_IMAGES = manifests.images(
+    {**front.PROGRAMS, **{name: program for one in BALANCERS.values() for name, program in one.programs.items()}}
+)
 PROGRAMS = {KUBELET, COMMAND, STAND_IN, manifests.PROXY}.union(
     manifests.POD_IMAGES.values(),
     STATIC_POD_IMAGES.values(),
-    *(engine.programs.values() for engine in BALANCERS.values()),
+    _FRONT_IMAGES.values(),
 )
 _READ_IDLE_S = 30.0
 """Silence after which client-go pings its connection."""
@@ -96,7 +99,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         servers = {node: self.etcd_servers.get(node) or default_etcd_servers(self, node) for node in self.api_servers}
         draft = msgspec.structs.replace(self, nodes={}, etcd_servers=servers)
         nodes = {
-            name: _balancer_node(draft, name) if role == "load-balancer" else _kubelet_node(draft, name, role)
+            name: _balancer_node(draft, name) if name == "load-balancer" else _kubelet_node(draft, name, role)
             for name, role in self.roles.items()
         }
         return msgspec.structs.replace(draft, nodes=nodes)
@@ -117,6 +120,12 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     def control_plane_labels(self) -> dict[str, str]:
         """The labels of the Nodes of the control plane."""
         return {_CONTROL_PLANE: "", **({_EXCLUDE_FROM_LOAD_BALANCERS: ""} if self.topology.count("worker") else {})}
+
+    def endpoint_of(self, node: str) -> Address | None:
+        """The address at which the kubelet and kube-proxy of a node reach any API server."""
+        if self.topology.load_balancer.placement != "each-node":
+            return self.endpoint
+        return self.api_servers.get(node, Address(self.addresses[node], LOCAL_BALANCER))
 
     def role(self, role: Role) -> list[str]:
         """The names of the nodes with a role, in order."""
@@ -163,6 +172,7 @@ def plan(
     member_link_faults: bool = False,
     disk_faults: bool = False,
     service_subnet: str = "",
+    virtual_ip: str = "",
     programs: Engine[Plan] | None = None,
     spares: Mapping[str, Role] | None = None,
     etcd_binary: str | None = None,
@@ -183,7 +193,7 @@ def plan(
     possible_hosts = [*etcd_hosts, *(spares or ())]
     is_relayed = needs_relays and engine_of(topology, "etcd").is_real and len(possible_hosts) > 1
     balanced = "load-balancer" in roles
-    front = "load-balancer" if balanced else next(iter(control_planes), None)
+    front_ip = front.endpoint_ip(topology, addresses, virtual_ip)
     draft = Plan(  # without nodes, because their configurations contain these addresses
         topology=topology,
         nodes={},
@@ -198,12 +208,12 @@ def plan(
         cluster_token=cluster_token,
         service_subnet=service_subnet,
         certificates=certificates or Certificates(),
-        endpoint=None if front is None else Address(addresses[front], API_SERVER),
+        endpoint=None if front_ip is None else Address(front_ip, API_SERVER),
         api_servers={name: Address(addresses[name], API_SERVER) for name in control_planes},
         members={name: Address(addresses[name], ETCD_CLIENT) for name in etcd_hosts},
         disk_faults=disk_faults,
         relayed_members={name: Address(addresses[name], ETCD_BEHIND_RELAY) for name in possible_hosts if is_relayed},
-        balancer_stats=Address(addresses["load-balancer"], LOAD_BALANCER_STATS) if balanced else None,
+        balancer_stats=Address(front_ip, LOAD_BALANCER_STATS) if front_ip and balanced else None,
     )
     return draft.with_nodes()
 
@@ -227,11 +237,15 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
     if name in draft.api_servers:
         launches += draft.control_plane.launch(draft, name)
     static_pod_images = STATIC_POD_IMAGES | manifests.images(draft.control_plane.programs)
+    if of_front := front.launch(draft, name, role):
+        launches += of_front
+        static_pod_images |= _FRONT_IMAGES
+    is_standalone = role in ("etcd", "load-balancer")
     if programs is not None:
         launches += programs.launch(draft, name)
         static_pod_images |= manifests.images(programs.programs)
     read_idle_s = None if draft.topology.is_hardened else _READ_IDLE_S * time_scale(timings)
-    daemons = {} if role == "etcd" else manifests.daemons(draft, name, read_idle_s)
+    daemons = {} if is_standalone else manifests.daemons(draft, name, read_idle_s)
     labels, taints = {}, []
     if role == "control-plane":
         labels = {} if draft.control_plane.restricts_node_labels else draft.control_plane_labels
@@ -240,10 +254,11 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
     tls = draft.certificates.of(name, "kubelet")
     checks_owners = not real_engines(draft.topology)
     # kubeadm's ControlPlaneKubeletLocalMode: the kubelet of a control plane uses the API server on its node.
-    api_server = draft.endpoint if draft.topology.is_hardened else draft.api_servers.get(name, draft.endpoint)
+    endpoint = draft.endpoint_of(name)
+    api_server = endpoint if draft.topology.is_hardened else draft.api_servers.get(name, endpoint)
     config = kubelet.Config(
         node_name=name,
-        api_server=None if role == "etcd" else str(api_server),
+        api_server=None if is_standalone else str(api_server),
         tls=tls,
         static_pods=[manifests.static_pod(draft, name, launch) for launch in launches],
         probe_tls=probe_credentials(draft, name),
@@ -254,7 +269,7 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
         run_commands=tls is not None or checks_owners,
         labels=labels,
         taints=taints,
-        cloud_provider="" if role == "etcd" else "external",
+        cloud_provider="" if is_standalone else "external",
         node_lease_duration_s=timings.node_lease_duration,
         node_lease_renew_s=timings.node_lease_renew,
         node_status_update_s=timings.node_status_update,

@@ -15,6 +15,10 @@ ETCD_BEHIND_RELAY = 12380
 """Where a real member accepts its peers when a relay is in front of it."""
 KUBE_PROXY = 10256
 LOAD_BALANCER_STATS = 8404
+LOCAL_BALANCER = 6444
+"""The load balancer on a worker, as in k3s."""
+VRRP = 8405
+"""Ours runs over TCP."""
 METRICS: Mapping[str, int] = {
     "cloud-controller-manager": 10258,
     "etcd": ETCD_CLIENT,

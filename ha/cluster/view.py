@@ -20,7 +20,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import LEASE
 from ha.spec.targets import Targets, cluster_selectors
 from ha.system import NoLeaderSeenError
-from ha.world import Address, Host
+from ha.world import Address, Host, World
 
 if TYPE_CHECKING:  # the plan imports every component, which `ha status` does not need
     from ha.cluster.changes import ChangingCluster
@@ -132,6 +132,12 @@ def lease_holder(identity: str, nodes: list[str]) -> str | None:
     return node if node in nodes else None
 
 
+async def virtual_ip_holders(world: World, plan: Plan) -> list[str]:
+    """The nodes that have the virtual IP now, in order."""
+    candidates = [name for name, node in plan.nodes.items() if "virtual-ip" in node.components]
+    return [node for node in candidates if await world.holds_address(node)]
+
+
 class View:
     """Queries the members and API servers of one cluster from a client's host. With `cluster`, it follows its plan."""
 
@@ -177,9 +183,22 @@ class View:
         return [node for node in found if node in self._plan.members] if select in _OF_MEMBERS else found
 
     async def _select_nodes(self, select: str) -> list[str]:
-        return await Targets(self._plan.nodes, cluster_selectors(self._plan.topology)).select(
-            select, lambda component: self.etcd_leader() if component == "etcd" else self.lease_leader(component)
-        )
+        return await Targets(self._plan.nodes, cluster_selectors(self._plan.topology)).select(select, self._leader)
+
+    async def _leader(self, component: str) -> str:
+        if component in ("load-balancer", "virtual-ip"):
+            return await self._holder() if self._plan.topology.has_virtual_ip else "load-balancer"
+        return await (self.etcd_leader() if component == "etcd" else self.lease_leader(component))
+
+    async def _holder(self, *, within_s: float = 10.0) -> str:
+        """Wait for a holder of the virtual IP. Of several, return the first. Raises NoLeaderSeenError."""
+        assert self._cluster is not None, "only the machines show who holds an address"
+        with trio.move_on_after(within_s):
+            while True:
+                if holders := await virtual_ip_holders(self._cluster.world, self._plan):
+                    return holders[0]
+                await trio.sleep(0.05)
+        raise NoLeaderSeenError(f"no node held the virtual IP within {within_s:g} s")
 
     async def statuses(self) -> dict[str, MemberStatus | None]:
         """The status of every member, by node."""

@@ -77,7 +77,8 @@ def judge(
     degraded = degradation.degradation(measured, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
     recoveries = recovery.recoveries(recording.events, measured, run.nodes)
     repaired, of_repair = _repair(run, observed, outages.get("write"))
-    limits = [*of_repair, *claims.evaluate(experiment.expect, outages, recoveries, degraded)]
+    expect = experiment.expect.for_front(has_virtual_ip=topology.has_virtual_ip)
+    limits = [*of_repair, *claims.evaluate(expect, outages, recoveries, degraded)]
     if topology.system is None:
         decision, claimed, checks = _check(system, run, observed, load, limits, repaired, is_real=world == "real")
     else:

@@ -48,6 +48,7 @@ __all__ = [
     "StepBegin",
     "StepEvent",
     "StepOutcome",
+    "VirtualIpChange",
 ]
 
 Outcome: TypeAlias = Literal["ok", "fail", "info"]
@@ -277,6 +278,12 @@ class BackendChange(_Event, frozen=True, tag="backend"):
     reason: str
 
 
+class VirtualIpChange(_Event, frozen=True, tag="virtual-ip"):
+    """Other nodes hold the virtual IP. More than one is a split brain."""
+
+    holders: list[str]
+
+
 class LeaseChange(_Event, frozen=True, tag="lease"):
     """The leader-election Lease of a component has another holder."""
 
@@ -449,6 +456,7 @@ Event: TypeAlias = (
     | MembersChange
     | Rollback
     | BackendChange
+    | VirtualIpChange
     | LeaseChange
     | NodeCondition
     | PodChange

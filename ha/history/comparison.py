@@ -129,6 +129,8 @@ class ComparedTopology(msgspec.Struct, frozen=True, kw_only=True):
     machines: dict[str, int]
     """The number of machines by role."""
     system: SystemRecord | None = None
+    placement: str = "dedicated"
+    """Of the load balancer. See `ha.spec.engine_fields.LoadBalancer`."""
 
     @property
     def control_machines(self) -> int:

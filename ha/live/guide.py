@@ -71,6 +71,16 @@ COMPONENTS = {
         f"{_KUBERNETES}/setup/production-environment/tools/kubeadm/high-availability/",
         f"curl http://{{address}}:{LOAD_BALANCER_STATS}/stats",
     ),
+    "local-balancer": Explanation(
+        "Forwards the connections of this node's kubelet and kube-proxy to an API server that is ready.",
+        "https://docs.k3s.io/architecture",
+        f"curl http://{{address}}:{LOAD_BALANCER_STATS}/stats",
+    ),
+    "virtual-ip": Explanation(
+        "Elects the node that has the address of the cluster. When the one with the star fails, another takes over.",
+        "https://github.com/kubernetes/kubeadm/blob/main/docs/ha-considerations.md",
+        "ha status",
+    ),
     "etcd-relay": Explanation(
         "Accepts the connections between the real etcd members, so that they can be cut or slowed down. Real clusters "
         "have no such part.",

@@ -30,6 +30,7 @@ from ha.history import (
     Rollback,
     StepBegin,
     StepEvent,
+    VirtualIpChange,
 )
 from ha.history.result import FaultRecord, NodeRecord, SystemRecord
 from ha.live.availability import Availability
@@ -391,6 +392,10 @@ class Observations:
         return {} if self.is_blind(LOAD_BALANCER) else {one.backend: one.up for one in self._current(BackendChange)}
 
     @property
+    def virtual_ip_holders(self) -> list[str]:
+        return [node for event in self._current(VirtualIpChange) for node in event.holders]
+
+    @property
     def active(self) -> dict[str, str]:
         """The node of the active instance, by component. A dead holder of a Lease is not active."""
         leases = [] if self.is_blind("api") else self._current(LeaseChange)
@@ -412,7 +417,7 @@ class Observations:
         return [pod for pod in self._current(PodChange) if not pod.deleted and not pod.is_component]
 
 
-def _subject(event: Event) -> tuple[str, str] | None:  # noqa: PLR0911  (a table)
+def _subject(event: Event) -> tuple[str, str] | None:  # noqa: C901, PLR0911  (a table)
     """What an event is about. None: nothing that the page shows."""
     match event:
         case MemberSample():
@@ -423,6 +428,8 @@ def _subject(event: Event) -> tuple[str, str] | None:  # noqa: PLR0911  (a table
             return "readiness", event.node
         case BackendChange():
             return "backend", event.backend
+        case VirtualIpChange():
+            return "virtual IP", ""
         case ReadyChange():
             return "API server", event.node
         case LeaseChange():

@@ -1,6 +1,7 @@
 """Serves the live view of a cluster on loopback.
 
     GET  /            the page
+    GET  /virtual-ip  the nodes that hold the virtual IP, as JSON
     GET  /events      server-sent events: all parts of the page, then those that changed
     GET  /state       the state as JSON, one line per change
     GET  /probes      the readiness and the claims to lead of a user's system, probed now, for ``ha status``
@@ -224,7 +225,7 @@ class Server:
 
     # --- requests
 
-    async def _handle(self, request: Request) -> Response | StreamingResponse:  # noqa: PLR0911  (a table)
+    async def _handle(self, request: Request) -> Response | StreamingResponse:  # noqa: C901, PLR0911  (a table)
         if not _is_loopback(request.headers.get("host", "")):
             return _text(403, "the host name must be a loopback address or localhost")
         is_foreign = request.headers.get("sec-fetch-site") in ("cross-site", "same-site")
@@ -240,6 +241,8 @@ class Server:
                 return StreamingResponse(200, self._stream_state, "application/jsonl", {"cache-control": "no-store"})
             case "GET", "/probes" if self._probe is not None:
                 return Response(200, msgspec.json.encode(await self._probe()), "application/json")
+            case "GET", "/virtual-ip":
+                return Response(200, msgspec.json.encode(self._seen.virtual_ip_holders), "application/json")
             case "GET", "/panel":
                 return await self._panel(request)
             case "GET", "/experiment" | "/report" if self._faults is not None:
@@ -292,7 +295,7 @@ class Server:
         if node is None:
             return _text(404, "no such node")
         is_system = self._topology.system is not None
-        component = node.components[0] if node.role == "load-balancer" else query.get("component")
+        component = node.components[0] if node.name == "load-balancer" else query.get("component")
         process = node.role if is_system else component if component in node.components else None
         log = _tail(self._logs / node.name / f"{process}.log") if process is not None else None
         metrics = None

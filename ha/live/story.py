@@ -25,12 +25,14 @@ from ha.history import (
     Rollback,
     StepBegin,
     StepEvent,
+    VirtualIpChange,
 )
 from ha.history.result import DegradedWindow, FaultRecord, Restart, Window
 from ha.report.fault_text import victim_state
 from ha.report.lanes import holder_node
 from ha.report.quorum import alarm_text
 from ha.report.repair import step_progress
+from ha.report.observed import holders_text
 from ha.report.text import GROUPS, capitalized, degradation, enumeration, restarts, seconds
 
 Kind: TypeAlias = Literal["fault", "undo", "step", "good", "bad", "violation"]
@@ -63,6 +65,8 @@ def describe(event: Event, before: Event | None) -> Entry | None:  # noqa: C901,
                 return None
             text = "sends requests to {} again" if event.up else "sends no more requests to {}"
             return _entry(event, f"The load balancer {text.format(event.backend)}", good=event.up)
+        case VirtualIpChange():
+            return None if before is None else _entry(event, holders_text(event.holders), good=len(event.holders) == 1)
         case ReadyChange():
             if before is None or (isinstance(before, ReadyChange) and before.ready == event.ready):
                 return None

@@ -235,6 +235,8 @@ def _chip(seen: Observations, node: NodeRecord, name: str, *, hit: str, is_off: 
             seen.members[node.name].alarms if node.name in seen.members else ()
         ) or seen.membership.of_member(node.name)
         label = (f"etcd {_STAR} leader" if seen.leader == node.name else "etcd") + (f": {role}" if role else "")
+    elif name == "virtual-ip" and node.name in seen.virtual_ip_holders:
+        label = f"{name} {_STAR} holder"
     elif seen.active.get(name) == node.name and not is_off:
         label = f"{name} {_STAR}"
     elif name == "kube-apiserver" and not is_off and not hit:
@@ -304,7 +306,7 @@ def _explain(
 def about(node: NodeRecord, component: str | None, system: SystemRecord | None = None) -> Markup:
     """Describe what a part does."""
     found = _explain(node, component, system)
-    is_whole = component is None or system is not None or node.role == "load-balancer"
+    is_whole = component is None or system is not None or node.name == "load-balancer"
     title = node.name if is_whole else f"{component} on {node.name}"
     link = el("a", "Documentation", href=found.link, target="_blank", rel="noopener") if found.link else None
     return fragment(
@@ -321,7 +323,7 @@ def _controls(topology: Topology, seen: Observations, node: NodeRecord, componen
     if any(node.name in fault.nodes and not fault.is_permanent for fault in seen.faults_in_force):
         undo = msgspec.json.encode({"node": node.name}).decode()
         return el("p", el("button", "Restore", type="button", data_undo=undo, class_="primary"), class_="buttons")
-    part = component if component in node.components and node.role != "load-balancer" else None
+    part = component if component in node.components and node.name != "load-balancer" else None
     if seen.system is not None:  # its one process is the node
         part = None
     target = Target(select=node.name, component=part)

@@ -235,10 +235,13 @@ def _step(step: Step) -> str:
 
 
 def _limits(expect: Expect) -> Iterator[str]:
-    for group, bounds in expect.unavailability.items():
-        for what, bound in (("longest", bounds.longest), ("total", bounds.total)):
-            if bound is not None:
-                yield f"{what} outage of {GROUPS[group]} {_limit(bound)}"
+    for where, outages in (("", expect.unavailability), ("with a virtual IP, ", expect.unavailability_with_virtual_ip)):
+        for group, bounds in outages.items():
+            for what, bound in (("longest", bounds.longest), ("total", bounds.total)):
+                if bound is not None:
+                    yield f"{where}{what} outage of {GROUPS[group]} {_limit(bound)}"
+    if expect.split_brain is not None:
+        yield f"longest split brain {_limit(expect.split_brain)}"
     for phase, bound in expect.recovery.items():
         yield f"{phase.replace('_', ' ')} {_limit(bound)}"
     if expect.expected_violation is not None:

@@ -3,6 +3,10 @@
 Every machine fails equally often, independently, and in the ways of `_MODES`. One failure costs the mean of its full
 rounds. A degradation counts with its share of the writes, and an effect that lasts until repair counts for the repair
 time. Two failures at once are rare, and `ha.bench.reliability` computes them.
+
+The front is counted apart. A single load balancer is down until its repair. Of several, each failure of the holder
+costs a takeover, and all may be down at once. A virtual IP on the control planes moves within the measured failures.
+With a load balancer on each node, clients outside the cluster depend on the first control plane.
 """
 
 from __future__ import annotations
@@ -46,7 +50,7 @@ class Year(NamedTuple):
 
     @property
     def cluster_s(self) -> float:
-        """All but the load balancer, which is the same for every topology that has one."""
+        """All but the front."""
         return self.quorum_s + self.failovers_s + self.degradation_s
 
 
@@ -64,7 +68,7 @@ def parts(result: ComparisonResult) -> list[tuple[str, list[str]]]:
         "Failovers": [one.failovers_s for one in found],
         "Degradation, weighted by its share": [one.degradation_s for one in found],
         "Sum without the load balancer": [one.cluster_s for one in found],
-        "A single load balancer": [one.load_balancer_s for one in found],
+        "A single load balancer" if _is_single(result) else "Load balancers": [one.load_balancer_s for one in found],
         "Total": [one.cluster_s + one.load_balancer_s for one in found],
     }
     return [(name, [text.long_time(one) if one else "0" for one in times_s]) for name, times_s in rows.items()]
@@ -79,6 +83,11 @@ def yearly(result: ComparisonResult) -> str:
     least = "" if all(one.is_complete for one in found.values()) else "at least "
     balancer_s = max(one.load_balancer_s for one in found.values())
     balancer = f" A single load balancer adds {text.long_time(balancer_s)}." if balancer_s else ""
+    if not _is_single(result):
+        added = [
+            f"{text.long_time(one.load_balancer_s)} on {name}" for name, one in found.items() if one.load_balancer_s
+        ]
+        balancer = f" The load balancers add {text.enumeration(added, 'and')}." if added else ""
     return f"In a year, writes fail for {least}{times}.{balancer}"
 
 
@@ -90,6 +99,11 @@ def assumptions(result: ComparisonResult) -> str:
         f"Assumed: each machine fails {_failures(result):.3g} times a year, independently, and its repair takes "
         f"{text.long_time(result.repair_s)}. The machine of an etcd member {modes}. Other machines crash.{missing}"
     )
+
+
+def _is_single(result: ComparisonResult) -> bool:
+    """Report whether no topology has another front than one load balancer."""
+    return all(one.placement == "dedicated" and one.machines.get("load-balancer", 0) < 2 for one in result.topologies)
 
 
 def _failures(result: ComparisonResult) -> float:
@@ -107,10 +121,27 @@ def _year(result: ComparisonResult, topology: ComparedTopology, quorum_s: float)
             failovers_s += machines * _failures(result) * fmean(outage_s for outage_s, _ in costs)
             degradation_s += machines * _failures(result) * fmean(degraded_s for _, degraded_s in costs)
         is_complete &= bool(writes) and all(map(_is_decided, writes))
-    recovered = [one for one in _writes(result, topology, "lose-load-balancer") if one.recovered]
-    lost_s = fmean(sum(_cost_s(one, result.repair_s)) for one in recovered) if recovered else result.repair_s
-    balancer_s = topology.machines.get("load-balancer", 0) * _failures(result) * lost_s
-    return Year(quorum_s, failovers_s, degradation_s, balancer_s, is_complete)
+    front_s, is_measured = _front_s(result, topology)
+    return Year(quorum_s, failovers_s, degradation_s, front_s, is_complete and is_measured)
+
+
+def _front_s(result: ComparisonResult, topology: ComparedTopology) -> tuple[float, bool]:
+    """Return what the front costs in a year, and whether all that the figure needs was measured."""
+    balancers = topology.machines.get("load-balancer", 0)
+    if not balancers:
+        return _failures(result) * result.repair_s if _depends_on_first(topology) else 0.0, True
+    writes = _writes(result, topology, "lose-load-balancer")
+    if balancers == 1:
+        recovered_s = [sum(_cost_s(one, result.repair_s)) for one in writes if one.recovered]
+        return _failures(result) * fmean(recovered_s or [result.repair_s]), True
+    takeover_s = fmean(sum(_cost_s(one, result.repair_s)) for one in writes) if writes else 0.0
+    all_down_s = result.machine_down**balancers * SECONDS_PER_YEAR
+    return _failures(result) * takeover_s + all_down_s, bool(writes) and all(map(_is_decided, writes))
+
+
+def _depends_on_first(topology: ComparedTopology) -> bool:
+    """Report whether clients use only the first of several control planes."""
+    return topology.placement == "each-node" and topology.machines.get("control-plane", 0) > 1
 
 
 def _single_failures(topology: ComparedTopology) -> Iterator[tuple[float, str]]:
@@ -129,7 +160,10 @@ def _single_failures(topology: ComparedTopology) -> Iterator[tuple[float, str]]:
 
 
 def _writes(result: ComparisonResult, topology: ComparedTopology, experiment: str) -> list[GroupOutage]:
-    return [run.outages["write"] for run in full_runs(result, topology.name, experiment) if "write" in run.outages]
+    runs = full_runs(result, topology.name, experiment)
+    if _depends_on_first(topology):  # `_front_s` counts its failures
+        runs = [run for run in runs if "control-plane-1" not in run.machines]
+    return [run.outages["write"] for run in runs if "write" in run.outages]
 
 
 def _is_decided(found: GroupOutage) -> bool:

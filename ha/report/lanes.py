@@ -34,6 +34,7 @@ from ha.history import (
     PodChange,
     ReadyChange,
     StepEvent,
+    VirtualIpChange,
 )
 from ha.history.result import DegradedWindow, FaultRecord, Run, Window
 from ha.report import membership
@@ -43,6 +44,7 @@ from ha.report.observed import (
     halted_windows,
     halting_faults,
     hit_until_s,
+    holders_text,
     merged,
 )
 from ha.report.text import degradation, degraded_share, fault_title, in_force_until_s, seconds
@@ -54,8 +56,9 @@ fault: a fault in force · step: a step is running · absent: not part of the cl
 _BUCKETS_S = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0, 3600.0)
 _HOLDER_SUFFIX = re.compile(r"_[0-9a-f-]+$")
 """The random part of a holder's identity."""
-_MEMBERS, _BACKENDS, _API_SERVERS, _LEASES, _NODES = _HEADINGS = (
+_MEMBERS, _VIRTUAL_IP, _BACKENDS, _API_SERVERS, _LEASES, _NODES = _HEADINGS = (
     "etcd members",
+    "Virtual IP",
     "Load balancer",
     "API servers",
     "Active instance",
@@ -187,6 +190,8 @@ def component_lanes(events: Iterable[Event], span: Span, faults: Sequence[FaultR
             return covered(lane, roles(name)["member"], _removed(f"{name} is no longer a member"))
         if heading == _API_SERVERS:
             return _halted(lane, faults, name, "kube-apiserver", _readiness(0.0, name, ready=False))
+        if heading == _VIRTUAL_IP:  # read on the machines
+            return lane
         if heading == _BACKENDS:
             return covered(lane, no_balancer, unknown("the load balancer does not respond"))
         if heading == _LEASES:
@@ -344,7 +349,7 @@ def outage_segment(noun: str, window: Window, span: Span) -> Segment:
 _NODE_STATES: dict[str, State] = {"True": "good", "False": "bad", "Unknown": "bad"}
 
 
-def _change(event: Event) -> tuple[str, str, Change] | None:
+def _change(event: Event) -> tuple[str, str, Change] | None:  # noqa: PLR0911  (a table)
     """The heading and the name of the lane that an event changes, and its new state. None: it changes none."""
     at_s = event.at_s
     match event:
@@ -359,6 +364,10 @@ def _change(event: Event) -> tuple[str, str, Change] | None:
             label = holder_node(event.holder) or "none"
             title = f"{event.holder or 'No instance'} holds the Lease {event.name}"
             return _LEASES, event.name, Change(at_s, "held" if event.holder else "bad", label, title)
+        case VirtualIpChange():
+            label = event.holders[0] if len(event.holders) == 1 else "split brain" if event.holders else "none"
+            state: State = "held" if len(event.holders) == 1 else "bad"
+            return _VIRTUAL_IP, "holder", Change(at_s, state, label, holders_text(event.holders))
         case NodeCondition():
             label = "" if event.ready == "True" else "NotReady"
             title = f"{event.node}: condition Ready is {event.ready}"

@@ -5,12 +5,12 @@ The timeline and the live view both use it, so that neither draws a stale state 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from math import inf
 
 from ha.history import Event, ObserverChange
 from ha.history.result import FaultRecord, Run, Window
-from ha.report.text import in_force_until_s
+from ha.report.text import enumeration, in_force_until_s
 
 LOAD_BALANCER = "load-balancer"
 """The name of its node, of its process, and of the subject of `ObserverChange`."""
@@ -18,6 +18,13 @@ HALTING = ("kill", "stop", "pause")
 """The faults under which a process does nothing."""
 _WATCHED_THROUGH_BALANCER = "0.1.0"
 """This version watched the API through the load balancer, and did not record when it was blind."""
+
+
+def holders_text(holders: Sequence[str]) -> str:
+    """Who holds the virtual IP, as a sentence."""
+    if len(holders) > 1:
+        return f"Split brain: {enumeration(list(holders), 'and')} hold the virtual IP"
+    return f"{holders[0] if holders else 'No node'} holds the virtual IP"
 
 
 def halting_faults(faults: Iterable[FaultRecord], node: str, process: str) -> list[FaultRecord]:

@@ -171,7 +171,12 @@ def _draw_system(
 def _draw_kubernetes(
     drawing: _Drawing, by_role: Mapping[str, list[NodeRecord]], looks: Mapping[str, NodeLook], program: str
 ) -> None:
-    front = _front(drawing, next(iter(by_role.get("load-balancer", [])), None), program, looks)
+    balancers = by_role.get("load-balancer", [])
+    front = _front(drawing, balancers[0] if len(balancers) == 1 else None, program, looks)
+    if len(balancers) > 1:
+        _arrow(drawing, "virtual IP")
+        front = drawing.y + _TITLE
+        _group(drawing, f"Load balancers ({program})", balancers, looks)
     if "control-plane" in by_role:
         _arrow(drawing, "")
         _group(drawing, "Control plane", by_role["control-plane"], looks)

@@ -348,6 +348,8 @@ class LoadBalancing(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_
         topology = self.shape
         if not topology.count("load-balancer"):
             report("topology", f"{topology.name!r} has no load balancer", allowed="several control-plane nodes")
+        elif topology.has_virtual_ip:
+            report("topology", f"{topology.name!r} has several load balancers", allowed="one, as in stacked-3")
         if engine_of(topology, "load_balancer").is_real:
             report("topology", f"{topology.name!r} has HAProxy, which is the reference", allowed="engine: embedded")
         report_duplicates([case.title for case in self.cases], "cases", "case", report)

@@ -1,13 +1,13 @@
-"""The fields ``etcd`` and ``load_balancer`` of a topology."""
+"""The fields ``etcd``, ``load_balancer`` and ``virtual_ip`` of a topology."""
 
 from __future__ import annotations
 
-from typing import Annotated, TypeAlias
+from typing import Annotated, Literal, TypeAlias
 
 import msgspec
-from msgspec import Meta
+from msgspec import Meta, field
 
-from ha.spec.vocabulary import Engine, EtcdTopology, LoadBalancerEngine, Reads
+from ha.spec.vocabulary import Engine, EtcdTopology, LoadBalancerEngine, Period, Placement, Reads, Seconds
 
 Quota: TypeAlias = Annotated[
     int,
@@ -77,3 +77,38 @@ class LoadBalancer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
             "or in /usr/sbin."
         ),
     ] = None
+    placement: Annotated[
+        Placement,
+        Meta(
+            description="dedicated: on the nodes of role load-balancer. Two or more share a virtual IP. "
+            "control-planes: no load balancer, but a virtual IP on one control plane, as with kube-vip. each-node: a "
+            "load balancer on each worker, as with k3s. Clients outside the cluster then use the first control plane."
+        ),
+    ] = "dedicated"
+
+
+class VirtualIp(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """How two or more load balancers elect the holder of their virtual IP, by VRRP."""
+
+    engine: Annotated[
+        Literal["embedded", "keepalived"],
+        Meta(description="embedded: our own. keepalived: the real one, on a network of namespaces only."),
+    ] = "embedded"
+    binary: Annotated[
+        Annotated[str, Meta(min_length=1)] | None,
+        Meta(
+            description="engine keepalived: path of the executable, relative to this file. Default: `keepalived` on "
+            "the PATH or in /usr/sbin."
+        ),
+    ] = None
+    advert_interval_s: Annotated[
+        Period | None,
+        Meta(
+            description="Interval between the advertisements of the holder. A takeover needs three to four of them. "
+            "Default: half of timings.load_balancer_check, which is 1s with upstream timings."
+        ),
+    ] = field(name="advert_interval", default=None)
+    garp_refresh_s: Annotated[
+        Seconds,
+        Meta(description="Interval at which the holder repeats its gratuitous ARP, in whole seconds. 0s: never."),
+    ] = field(name="garp_refresh", default=1.0)

@@ -47,7 +47,12 @@ class EngineKind(NamedTuple):
         return self.program is not None
 
 
-HOSTS: Mapping[str, str] = {"etcd": "etcd", "load_balancer": "load-balancer", "control_plane": "control-plane"}
+HOSTS: Mapping[str, str] = {
+    "etcd": "etcd",
+    "load_balancer": "load-balancer",
+    "virtual_ip": "load-balancer",
+    "control_plane": "control-plane",
+}
 """By field: the target that selects the nodes of its engine."""
 PROGRAMS: Mapping[str, Program] = {
     "kubernetes": Program(
@@ -76,6 +81,14 @@ PROGRAMS: Mapping[str, Program] = {
         oldest=(2, 4),  # for `ssl-load-extra-del-ext`
         system_package="haproxy",
     ),
+    "keepalived": Program(
+        title="keepalived",
+        files=("keepalived",),
+        version_arguments=("--version",),
+        version_pattern=r"^Keepalived v(\d+\.\d+\.\d+)",
+        oldest=(2, 0),
+        system_package="keepalived",
+    ),
     "kubectl": Program(
         title="kubectl",
         files=("kubectl",),
@@ -100,6 +113,8 @@ ENGINES = (
     EngineKind("etcd", "etcd", "etcd", PROGRAMS["etcd"]),
     EngineKind("load_balancer", "embedded", "embedded"),
     EngineKind("load_balancer", "haproxy", "HAProxy", PROGRAMS["haproxy"]),
+    EngineKind("virtual_ip", "embedded", "embedded"),
+    EngineKind("virtual_ip", "keepalived", "keepalived", PROGRAMS["keepalived"]),
     EngineKind("control_plane", "embedded", "embedded"),
     EngineKind("control_plane", "kubernetes", "Kubernetes", PROGRAMS["kubernetes"]),
 )

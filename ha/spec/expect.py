@@ -103,6 +103,13 @@ class Expect(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
             "put and lock. The others have the names of their workloads."
         ),
     ] = {}
+    unavailability_with_virtual_ip: Annotated[
+        dict[OperationGroup, OperationBounds],
+        Meta(description="On a topology with a virtual IP, these limits replace those of unavailability."),
+    ] = {}
+    split_brain: Annotated[
+        Bound | None, Meta(description="The longest time in which several nodes hold the virtual IP.")
+    ] = None
     degradation: Annotated[
         dict[OperationGroup, DegradationBounds],
         Meta(description="Limits of failed and slow requests, by group of operations."),
@@ -130,6 +137,11 @@ class Expect(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
         Conviction | None, Meta(description="The violation that must be found. Default: none may be found.")
     ] = None
     conviction: Annotated[Conviction | None, Meta(description="Another name of violation.")] = None
+
+    def for_front(self, *, has_virtual_ip: bool) -> Expect:
+        """Return the limits that apply to a topology."""
+        replacements = self.unavailability_with_virtual_ip if has_virtual_ip else {}
+        return msgspec.structs.replace(self, unavailability=self.unavailability | replacements)
 
     @property
     def expected_violation(self) -> Conviction | None:

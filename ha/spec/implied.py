@@ -28,6 +28,7 @@ def complete_topology(topology: Topology, node: parse.Node, file: Path, report: 
         topology,
         etcd=replace(topology.etcd, binary=absolute(topology.etcd.binary)),
         load_balancer=replace(topology.load_balancer, binary=absolute(topology.load_balancer.binary)),
+        virtual_ip=replace(topology.virtual_ip, binary=absolute(topology.virtual_ip.binary)),
         control_plane=replace(topology.control_plane, directory=absolute(topology.control_plane.directory)),
         programs=[
             replace(one, here=_folder(one.here, file, f"programs[{i}].here", report))

@@ -15,7 +15,7 @@ from msgspec import Meta, field
 
 from ha.spec.certificates import ExperimentCertificates, TopologyCertificates
 from ha.spec.control_plane import ControlPlane
-from ha.spec.engine_fields import Etcd, EtcdSettings, LoadBalancer
+from ha.spec.engine_fields import Etcd, EtcdSettings, LoadBalancer, VirtualIp
 from ha.spec.expect import Expect
 from ha.spec.operators import ExperimentManifests, Images, Program, Programs, TopologyManifests
 from ha.spec.schedule import Fault as Fault  # noqa: PLC0414  (they were defined here)
@@ -45,7 +45,7 @@ from ha.spec.vocabulary import (
 
 
 class NodeGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """`count` nodes of one role. They are named ``worker-1``, ``worker-2`` and so on. The load balancer is
+    """`count` nodes of one role. They are named ``worker-1``, ``worker-2`` and so on. A single load balancer is
     ``load-balancer``.
     """
 
@@ -64,6 +64,7 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     ]
     etcd: Annotated[Etcd, Meta(description="The store.")] = Etcd()
     load_balancer: Annotated[LoadBalancer, Meta(description="The load balancer.")] = LoadBalancer()
+    virtual_ip: Annotated[VirtualIp, Meta(description="The virtual IP of two or more load balancers.")] = VirtualIp()
     control_plane: Annotated[ControlPlane, Meta(description="The control plane.")] = ControlPlane()
     timings: Annotated[
         Timings,
@@ -121,15 +122,15 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             return len(self.system.names(role))
         n = sum(g.count for g in self.nodes if g.role == role)
         if role == "load-balancer" and n == 0 and self.count("control-plane") > 1:
-            return 1
+            return int(self.load_balancer.placement == "dedicated")
         return n
 
     def names(self, role: str) -> list[str]:
         """Return the names of the nodes of a role, in order."""
         if self.system is not None:
             return self.system.names(role)
-        if role == "load-balancer":
-            return ["load-balancer"] * self.count(role)
+        if role == "load-balancer" and self.count(role) == 1:
+            return [role]
         return [f"{role}-{i}" for i in range(1, self.count(role) + 1)]
 
     @property
@@ -155,6 +156,17 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     @property
     def is_hardened(self) -> bool:
         return self.behaviour == "hardened"
+
+    @property
+    def has_virtual_ip(self) -> bool:
+        return self.system is None and (
+            self.count("load-balancer") > 1 or self.load_balancer.placement == "control-planes"
+        )
+
+    @property
+    def advert_interval_s(self) -> float:
+        """The interval between the VRRP advertisements of several load balancers."""
+        return self.virtual_ip.advert_interval_s or self.timings.load_balancer_check / 2
 
     @property
     def store_alone(self) -> bool:

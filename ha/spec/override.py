@@ -90,7 +90,8 @@ def override_topology(  # noqa: C901  (one branch for each option)
     """Return the topology with the given values. `timings` also replaces the values that the file sets one by one.
 
     `real` chooses every real program that the topology has a place for, namespaces and upstream timings. The other
-    arguments take precedence. A System has none of these values, and stays as it is.
+    arguments take precedence. In namespaces, HAProxy brings keepalived with it. A System has none of these values, and
+    stays as it is.
     """
     if topology.system is not None:
         return topology
@@ -109,6 +110,12 @@ def override_topology(  # noqa: C901  (one branch for each option)
     if load_balancer is not None:
         balancer = msgspec.structs.replace(topology.load_balancer, engine=load_balancer)
         topology = msgspec.structs.replace(topology, load_balancer=balancer)
+    if load_balancer is not None and topology.count("load-balancer") > 1:
+        election = (
+            "keepalived" if (load_balancer, network or topology.network) == ("haproxy", "namespaces") else "embedded"
+        )
+        virtual_ip = msgspec.structs.replace(topology.virtual_ip, engine=election)
+        topology = msgspec.structs.replace(topology, virtual_ip=virtual_ip)
     if timings is not None:
         topology = msgspec.structs.replace(topology, timings=PRESETS[timings], timings_name=timings)
     if network is not None:
@@ -180,12 +187,17 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
         return {name: scaled(getattr(one, name)) for name in names}
 
     expect, liveness, expiry = experiment.expect, experiment.liveness, experiment.certificates
-    unavailability = {
-        group: OperationBounds(
-            longest=limits.longest and bound(limits.longest), total=limits.total and bound(limits.total)
-        )
-        for group, limits in expect.unavailability.items()
-    }
+    unavailability, with_virtual_ip = (
+        {
+            group: OperationBounds(
+                longest=limits.longest and bound(limits.longest), total=limits.total and bound(limits.total)
+            )
+            for group, limits in outages.items()
+        }
+        for outages in (expect.unavailability, expect.unavailability_with_virtual_ip)
+    )
+    split_brain = expect.split_brain and bound(expect.split_brain)
+    expect = msgspec.structs.replace(expect, unavailability_with_virtual_ip=with_virtual_ip, split_brain=split_brain)
     degradation = {
         group: msgspec.structs.replace(
             limits, longest=limits.longest and bound(limits.longest), total=limits.total and bound(limits.total)

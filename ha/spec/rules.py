@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
-from ha.spec import expect_rules, faults, operator_rules, step_rules, system_rules
+from ha.spec import expect_rules, faults, front_rules, operator_rules, step_rules, system_rules
 from ha.spec.certificates import check_certificates, check_expiry_time
 from ha.spec.durations import format_duration
 from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engines
@@ -54,9 +54,7 @@ def topology(spec: Topology, report: Report) -> None:
         report(f"nodes[{roles.index('etcd')}].role", message, allowed=allowed)
     if spec.etcd.topology == "external" and "etcd" not in roles:
         report("etcd.topology", "no node has the role etcd", allowed="nodes of role etcd, or topology: stacked")
-    if spec.count("load-balancer") > 1:
-        where = f"nodes[{roles.index('load-balancer')}].count"
-        report(where, f"found {spec.count('load-balancer')} load balancers", allowed="at most one")
+    front_rules.topology(spec, report)
     _check_timings(spec.timings, report)
     _check_engines(spec, report)
     check_certificates(spec, None, report)
@@ -71,7 +69,7 @@ def _check_engines(spec: Topology, report: Report) -> None:
         report("load_balancer.engine", f"{spec.name!r} has no load balancer", allowed=allowed)
     _check_control_plane(spec, report)
     _check_extra_args(spec, report)
-    for field in ("etcd", "load_balancer"):
+    for field in ("etcd", "load_balancer", "virtual_ip"):
         if getattr(spec, field).binary is not None and not (engine := engine_of(spec, field)).is_real:
             real = join_or([name for name, one in REAL_ENGINES.items() if one.field == field])
             message = f"the engine {engine.name} has no executable"
@@ -202,14 +200,17 @@ def _overlap(a: Fault, b: Fault, duration_s: float) -> bool:
 
 
 def _bounds(spec: Experiment) -> Iterator[tuple[str, Bound]]:
-    for group, bounds in spec.expect.unavailability.items():
-        path = f"expect.unavailability.{group}"
+    sections = ("unavailability", "unavailability_with_virtual_ip")
+    outages = {f"expect.{name}.{group}": one for name in sections for group, one in getattr(spec.expect, name).items()}
+    for path, bounds in outages.items():
         yield from ((f"{path}.{n}", b) for n, b in [("longest", bounds.longest), ("total", bounds.total)] if b)
     for group, limits in spec.expect.degradation.items():
         path = f"expect.degradation.{group}"
         yield from ((f"{path}.{n}", b) for n, b in [("longest", limits.longest), ("total", limits.total)] if b)
     for phase, bound in spec.expect.recovery.items():
         yield f"expect.recovery.{phase}", bound
+    if spec.expect.split_brain is not None:
+        yield "expect.split_brain", spec.expect.split_brain
     yield from expect_rules.bounds(spec.expect)
 
 
@@ -229,6 +230,7 @@ def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     operator_rules.check_has_api(topology, spec, report)
     expect_rules.combination(topology, spec, report)
     check_certificates(topology, spec, report)
+    front_rules.combination(topology, spec, report)
     for i, fault in enumerate(step_rules.with_stand_ins(topology, spec)):
         _check_fault(topology, fault, f"faults[{i}]", report)
     step_rules.combination(topology, spec, report)

@@ -22,7 +22,8 @@ class Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
         Meta(
             description="A node (worker-1), a role (control-plane, worker, load-balancer, etcd), all, or a target that "
             "is resolved when the fault is injected: etcd-leader, etcd-followers, scheduler-leader, "
-            "controller-manager-leader, cloud-controller-manager-leader. The role etcd means the hosts of the etcd "
+            "controller-manager-leader, cloud-controller-manager-leader, virtual-ip-holder, "
+            "load-balancer-leader (the one that clients use). The role etcd means the hosts of the etcd "
             "members, stacked or external. In a System: a node, a role, all, leader, followers, ROLE-leader or "
             "ROLE-followers. After a fault with `for: forever`: lost, and survivors, which are the other nodes of "
             "their roles. In a step also new, the next unused machine, and learner. site:NAME: the nodes of a "

@@ -38,6 +38,8 @@ SELECTORS: Mapping[str, Selector] = {
     "scheduler-leader": Selector(component="kube-scheduler", part="leader"),
     "controller-manager-leader": Selector(component="kube-controller-manager", part="leader"),
     "cloud-controller-manager-leader": Selector(component="cloud-controller-manager", part="leader"),
+    "load-balancer-leader": Selector(component="load-balancer", part="leader"),  # the holder, or the only one
+    "virtual-ip-holder": Selector(component="virtual-ip", part="leader"),
 }
 LEADERS = tuple(name for name, selector in SELECTORS.items() if selector.part != "all")
 NODE_NAME = re.compile(r"(control-plane|worker|etcd)-[1-9][0-9]*")
@@ -57,7 +59,12 @@ _COMPONENTS: Mapping[Role, Sequence[Component]] = {
 
 def components(topology: Topology, role: Role) -> list[str]:
     """Return the processes of a node of this role."""
-    return [*(["etcd"] if role == topology.etcd_role else []), *_COMPONENTS[role]]
+    front = {
+        ("dedicated", "load-balancer"): ["virtual-ip", "kubelet"] if topology.has_virtual_ip else [],
+        ("control-planes", "control-plane"): ["virtual-ip"],
+        ("each-node", "worker"): ["local-balancer"],
+    }.get((topology.load_balancer.placement, role), [])
+    return [*(["etcd"] if role == topology.etcd_role else []), *_COMPONENTS[role], *front]
 
 
 def cluster_selectors(topology: Topology) -> dict[str, Selector]:
@@ -87,7 +94,7 @@ def system_selectors(system: SystemSpec) -> dict[str, Selector]:
 
 def is_about_leader(select: str) -> bool:
     """Report whether a target is resolved when the fault is injected."""
-    return select.rpartition("-")[2] in ("leader", "followers") and not select.startswith(SITE)
+    return select.rpartition("-")[2] in ("leader", "followers", "holder") and not select.startswith(SITE)
 
 
 def count_taken(target: Target, selected: int) -> int:

@@ -25,6 +25,8 @@ ROLES: tuple[Role, ...] = get_args(Role)
 EtcdTopology: TypeAlias = Literal["stacked", "external"]
 Engine: TypeAlias = Literal["pysyncobj", "pysyncobj-stock", "etcd"]
 LoadBalancerEngine: TypeAlias = Literal["embedded", "haproxy"]
+Placement: TypeAlias = Literal["dedicated", "control-planes", "each-node"]
+"""Of the front of a cluster. See `ha.cluster.front`."""
 ControlPlaneEngine: TypeAlias = Literal["embedded", "kubernetes"]
 RealComponent: TypeAlias = Literal["kube-apiserver", "kube-controller-manager", "kube-scheduler"]
 """The programs of the engine kubernetes."""
@@ -42,6 +44,8 @@ Component: TypeAlias = Literal[
     "kube-proxy",
     "kubelet",
     "load-balancer",
+    "local-balancer",
+    "virtual-ip",
 ]
 COMPONENTS: tuple[Component, ...] = get_args(Component)
 TimingsPreset: TypeAlias = Literal["fast", "upstream"]
@@ -212,6 +216,7 @@ SafetyChecker: TypeAlias = Literal[
     "pods",
     "endpoints",
     "ejection",
+    "virtual-ip",
     "monitors",
     "crash",
     "ready",

@@ -91,7 +91,8 @@ def check_measurable(spec: Experiment, report: Report) -> None:
     if not any("write" in kind.operations for kind in kinds.values()):
         message = "no workload writes, so a lost write could not be found"
         report("workloads", message, allowed=_workload_of_type(_types_with("write")))
-    for section, groups in (("unavailability", spec.expect.unavailability), ("degradation", spec.expect.degradation)):
+    for section in ("unavailability", "unavailability_with_virtual_ip", "degradation"):
+        groups = getattr(spec.expect, section)
         for group in groups:
             if not any(group in kind.operations for kind in kinds.values()):
                 message, allowed = f"no workload has {group} operations", _workload_of_type(_types_with(group))

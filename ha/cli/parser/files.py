@@ -104,7 +104,7 @@ def add_schema(commands: Commands) -> None:
 def add_install(commands: Commands) -> None:
     parser = commands.add_parser(
         "install",
-        help="download the real Kubernetes, etcd, HAProxy, kubectl or helm",
+        help="download the real Kubernetes, etcd, HAProxy, keepalived, kubectl or helm",
         description="Download programs into your cache, without root. kubernetes includes kubectl, and adds etcd and "
         "HAProxy if this machine has none. Exit code: 0 installed, 2 bad input, 3 the installation failed.",
     )

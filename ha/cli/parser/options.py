@@ -31,7 +31,7 @@ def add_cluster_options(parser: argparse.ArgumentParser, *, default_timings: str
     parser.add_argument(
         "--load-balancer",
         choices=get_args(LoadBalancerEngine),
-        help="haproxy: the real one (default: the topology's)",
+        help="haproxy: the real one; several in namespaces get keepalived (default: the topology's)",
     )
     parser.add_argument(
         "--timings",
@@ -44,7 +44,7 @@ def add_real_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--real",
         action="store_true",
-        help="the real Kubernetes, etcd and HAProxy, on namespaces, with upstream timings (see ha install)",
+        help="the real Kubernetes, etcd, HAProxy and keepalived, on namespaces, with upstream timings",
     )
     parser.add_argument(
         "--control-plane",

@@ -11,7 +11,7 @@ from ha import balancer
 from ha.balancer import Statistics, haproxy
 from ha.balancer.config import TIMEOUT_MIN_S
 from ha.balancer.haproxy import BackendState
-from ha.cluster.ports import API_SERVER, LOAD_BALANCER_STATS
+from ha.cluster.ports import API_SERVER, LOAD_BALANCER_STATS, LOCAL_BALANCER
 from ha.system.engine import Engine, Launch
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ class Balancer(Engine["Plan"]):
 
     def ejection_limit_s(self, plan: Plan) -> float:
         """Return the longest time that it may use a server that fails every check."""
-        config = _config(plan, "load-balancer")
+        config = _config(plan, plan.topology.names("load-balancer")[0])
         if not config.upstream:
             return _HARDENED_CHECKS * config.check_interval_s
         return config.fall * (config.check_interval_s + config.connect_timeout_s + config.check_timeout_s)
@@ -60,18 +60,26 @@ class Haproxy(Balancer):
         return haproxy.parse_statistics(body.decode()), None
 
 
-def _config(plan: Plan, node: str) -> balancer.Config:
-    interval_s = plan.topology.timings.load_balancer_check / (2 if plan.topology.is_hardened else 1)
+def local_balancer(plan: Plan, node: str) -> Launch:
+    """Return the load balancer of a worker. As that of k3s, it closes its connections to a server that is down."""
+    config = msgspec.structs.replace(_config(plan, node, is_hardened=True), port=LOCAL_BALANCER)
+    return Launch("local-balancer", "balancer", config)
+
+
+def _config(plan: Plan, node: str, *, is_hardened: bool = False) -> balancer.Config:
+    is_hardened |= plan.topology.is_hardened
+    interval_s = plan.topology.timings.load_balancer_check / (2 if is_hardened else 1)
     config = balancer.Config(
         port=API_SERVER,
         stats_port=LOAD_BALANCER_STATS,
+        virtual=plan.topology.has_virtual_ip,
         backends={name: str(backend) for name, backend in plan.backends.items()},
         check_tls=plan.certificates.of(node, "load-balancer"),
         check_interval_s=interval_s,
         check_timeout_s=max(interval_s, TIMEOUT_MIN_S),
         connect_timeout_s=max(interval_s, TIMEOUT_MIN_S),
     )
-    if plan.topology.is_hardened:
+    if is_hardened:
         return config
     # A frozen API server fails the TLS handshake after one interval. Without TLS, the check must end as soon.
     check_intervals = 1 if config.check_tls is None else 5  # 10 s at an interval of 2 s

@@ -187,7 +187,8 @@ def _inspect(name: str, path: str, wanted: str | None) -> ExternalProgram:
 @functools.cache
 def _version_output(command: tuple[str, ...], _changed_ns: int) -> str:
     """Run the command once for each state of the file: kube-apiserver is slow to start."""
-    return _run(command).stdout
+    done = _run(command)
+    return done.stdout + done.stderr  # keepalived uses the latter
 
 
 def _run(command: tuple[str, ...]) -> subprocess.CompletedProcess[str]:

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from ha.spec.engines import PROGRAMS, REAL_ENGINES
+from ha.spec.engines import PROGRAMS
 from ha.spec.problems import NOTES
 from ha.world.real.external_programs import (
     ExternalProgram,
@@ -45,10 +45,10 @@ class Installed(msgspec.Struct, frozen=True):
 def install(requests: Sequence[tuple[str, str | None]], channel: str, progress: Progress) -> Iterator[Installed]:
     """Install programs, given by name and version, unless the cache has them. Raises InstallationError.
 
-    Kubernetes brings the other real engines with it, unless the machine has them.
+    Kubernetes brings etcd and HAProxy with it, unless the machine has them. Few topologies need keepalived.
     """
     names = [name for name, _ in requests]
-    implied = [(name, None) for name in REAL_ENGINES if "kubernetes" in names and name not in names]
+    implied = [(name, None) for name in ("etcd", "haproxy") if "kubernetes" in names and name not in names]
     with _staging(progress) as work:
         sources = (Conda(channel, work, progress), Apt(work, progress))
         for name, version in [*requests, *implied]:

@@ -1,0 +1,129 @@
+"""The front of a cluster: how clients and kubelets reach the API servers.
+
+| front | processes | the endpoint |
+|---|---|---|
+| one load balancer | ``load-balancer``, the first process of its node | that node |
+| several | ``load-balancer`` and ``virtual-ip``, as static pods on each (kubeadm's guide) | a virtual IP |
+| on the control planes | ``virtual-ip`` on each (kube-vip) | a virtual IP |
+| on each node | ``local-balancer`` on each worker (k3s) | the first control plane |
+
+The statistics of several load balancers are read through the virtual IP, so they are those of the active one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from contextlib import aclosing
+from typing import TYPE_CHECKING, NoReturn
+
+from ha.balancer import keepalived, lease, vrrp
+from ha.cluster.engines.balancer import local_balancer
+from ha.cluster.engines.control_plane import time_scale
+from ha.cluster.ports import API_SERVER, LOAD_BALANCER_STATS, VRRP
+from ha.cluster.view import fetch, virtual_ip_holders
+from ha.history import Event, VirtualIpChange
+from ha.http import Client
+from ha.spec import Topology
+from ha.system.engine import Launch
+from ha.world import Address, Host, World
+
+if TYPE_CHECKING:
+    from ha.cluster.plan import Plan
+
+PROGRAMS: Mapping[str, str] = {
+    "vrrp": "ha.balancer.vrrp:serve",
+    "keepalived": "ha.balancer.keepalived:serve",
+    "kube-vip": "ha.balancer.lease:serve",
+}
+_PROCESS = "virtual-ip"
+_HIGHEST_PRIORITY = 200
+
+
+def endpoint_ip(topology: Topology, addresses: Mapping[str, str], virtual_ip: str) -> str | None:
+    """Return the address that clients outside the cluster use. None: the cluster is only an etcd."""
+    if topology.has_virtual_ip:
+        return virtual_ip
+    return next((addresses[node] for role in ("load-balancer", "control-plane") for node in topology.names(role)), None)
+
+
+def virtual_ip(world: World, topology: Topology) -> str:
+    """Return the virtual IP, and open it to the programs of this machine. Empty if the topology has none."""
+    return world.virtual_address(API_SERVER, LOAD_BALANCER_STATS) if topology.has_virtual_ip else ""
+
+
+def launch(plan: Plan, node: str, role: str) -> list[Launch]:
+    """Return the static pods that the front needs on a node."""
+    placement = plan.topology.load_balancer.placement
+    if role == "load-balancer":
+        return [*plan.balancer.launch(plan, node), _vrrp(plan, node)]
+    if placement == "control-planes" and node in plan.api_servers:
+        assert plan.endpoint is not None, "there is a control plane"
+        config = lease.Config(
+            address=plan.endpoint.ip,
+            api_server=str(plan.api_servers[node]),
+            tls=plan.certificates.of(node, _PROCESS),
+            time_scale=time_scale(plan.topology.timings),
+        )
+        return [Launch(_PROCESS, "kube-vip", config)]
+    return [local_balancer(plan, node)] if (placement, role) == ("each-node", "worker") else []
+
+
+def _vrrp(plan: Plan, node: str) -> Launch:
+    assert plan.endpoint is not None, "there is a control plane"
+    chosen, nodes = plan.topology.virtual_ip, plan.topology.names("load-balancer")
+    config = vrrp.Config(
+        address=plan.endpoint.ip,
+        priority=_HIGHEST_PRIORITY - nodes.index(node) * (_HIGHEST_PRIORITY // len(nodes)),
+        peers=[plan.addresses[other] for other in nodes if other != node],
+        port=VRRP,
+        tracked_port=LOAD_BALANCER_STATS,
+        advert_interval_s=plan.topology.advert_interval_s,
+        garp_refresh_s=chosen.garp_refresh_s,
+    )
+    if chosen.engine == "embedded":
+        return Launch(_PROCESS, "vrrp", config)
+    assert chosen.binary is not None, "the executable is located before the cluster is planned"
+    return Launch(_PROCESS, "keepalived", keepalived.Config(binary=chosen.binary, election=config))
+
+
+async def observe(
+    world: World,
+    plan: Callable[[], Plan],
+    emit: Callable[[Event], None],
+    now_s: Callable[[], float],
+    pause: Callable[[], Awaitable[None]],
+) -> NoReturn:
+    """Record every change of the holders. `plan` returns the current plan.
+
+    The nodes are queried in turn, so a handover between two queries could look like two holders. They count only if
+    the next query agrees.
+    """
+    last = None
+    while True:
+        found = await virtual_ip_holders(world, plan())
+        if found != last and (len(found) < 2 or found == await virtual_ip_holders(world, plan())):
+            last = found
+            emit(VirtualIpChange(at_s=now_s(), holders=found))
+        await pause()
+
+
+async def problems(world: World, host: Host, plan: Plan, nodes: Collection[str]) -> list[str]:
+    """Describe what keeps the front on these nodes from serving, or from surviving the loss of its holder."""
+    found = []
+    for name, node in plan.nodes.items():
+        needed = [one for one in node.components if one in (_PROCESS, "local-balancer") and name in nodes]
+        running = {process.name for process in await world.processes(name)} if needed else set()
+        found += [f"{process} has not started on {name}" for process in needed if process not in running]
+    if found or not plan.topology.has_virtual_ip:
+        return found
+    if len(held := await virtual_ip_holders(world, plan)) != 1:
+        return [f"{' and '.join(held)} hold the virtual IP at once" if held else "no node holds the virtual IP"]
+    for name in plan.role("load-balancer"):
+        if name in nodes and name not in held:
+            async with aclosing(Client(host.net, Address(plan.addresses[name], LOAD_BALANCER_STATS))) as client:
+                body = await fetch(client, "GET", plan.balancer.statistics_path, timeout_s=1.0)
+            if not body:
+                return [f"the load balancer on {name} does not respond"]
+            backends, _ = plan.balancer.parse(body)
+            found += [f"{name} does not use {one}" for one, state in backends.items() if one in nodes and not state.up]
+    return found
