@@ -67,6 +67,7 @@ nav:
       - The two worlds: explanation/worlds.md
       - Upstream and hardened behaviour: explanation/behaviour.md
       - The network: explanation/network.md
+      - Load balancers and the virtual IP: explanation/front.md
       - Questions of operators: explanation/questions.md
       - Benchmarks: explanation/benchmarks.md
       - The store benchmark: explanation/store-throughput.md

@@ -34,7 +34,8 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
     await host.disk.replace(_FILE, configuration(config.election, host.address).encode())
     argv = [config.binary, "--dont-fork", "--log-console", "--no-syslog", "--vrrp", "--dont-respawn", "-f", _FILE]
     for flag, file in _PID_FILES.items():
-        await host.disk.replace(file, b"")  # after a kill, the old pid may belong to another process
+        if file in host.disk.list(""):
+            host.disk.remove(file)  # after a kill, the old pid may belong to another process
         argv.append(f"{flag}=/proc/self/cwd/{file}")  # it reads a relative path as one below /run
     host.log("executing keepalived", argv=argv)
     host.processes.execute(argv, network_admin=True)

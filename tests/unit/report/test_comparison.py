@@ -152,6 +152,17 @@ def test_year_counts_failovers_degradation_and_the_load_balancer() -> None:
     assert "at least" in yearly(found), "some failures were not measured"
 
 
+def test_redundant_load_balancers_cost_their_takeovers() -> None:
+    takeover = msgspec.structs.replace(outage(3.0), windows=[Window(0.0, 3.0)])
+    found = result({"lose-load-balancer": {"large": takeover}}, {"small": 0, "large": 0})
+    pair = ComparedTopology(name="large", etcd="stacked", machines={"control-plane": 1, "load-balancer": 2})
+    found = msgspec.structs.replace(found, topologies=[found.topologies[0], pair])
+    failures = 0.001 * 365.25 * 24
+    assert years(found)["large"].load_balancer_s == pytest.approx(failures * 3 + 0.001**2 * 365.25 * 86400)
+    assert years(found)["large"].is_complete
+    assert not years(msgspec.structs.replace(found, runs=[]))["large"].is_complete, "no takeover was measured"
+
+
 def test_advice_names_a_degradation_that_decides() -> None:
     outages = {"freeze-follower": {"small": degraded(8), "large": degraded(40)}}
     assert "33 % of writes for 40 s" in advice(result(outages, {"small": 300, "large": 300}))[0]

@@ -2,3 +2,4 @@ apiVersion: ha/v1
 kind: Topology
 name: bad
 nodes: [{role: control-plane, count: 3}, {role: load-balancer, count: 2}]
+virtual_ip: {engine: keepalived}
