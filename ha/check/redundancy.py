@@ -48,7 +48,7 @@ def _observed_s(event: Event) -> float:
     return event.at_s + event.took_s if isinstance(event, StepEvent) else event.at_s
 
 
-def _health(event: Event) -> tuple[str, str, bool] | None:
+def _health(event: Event) -> tuple[str, str, bool] | None:  # noqa: PLR0911  (a table)
     """Return the kind and the name of a component, and whether it is healthy."""
     match event:
         case MemberSample():

@@ -143,7 +143,15 @@ def _routing(run: RecordedRun) -> Iterator[CheckResult]:
         yield CheckResult("endpoints", "after recovery the endpoints of a Service are its ready Pods", found, unproven)
 
 
-CHECKERS: Sequence[Checker] = (_abandoned_history, _store, _watches, _members, _control_plane, _routing, check_virtual_ip)
+CHECKERS: Sequence[Checker] = (
+    _abandoned_history,
+    _store,
+    _watches,
+    _members,
+    _control_plane,
+    _routing,
+    check_virtual_ip,
+)
 
 
 def has_monitors(scenario: Scenario) -> bool:

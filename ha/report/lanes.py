@@ -190,15 +190,13 @@ def component_lanes(events: Iterable[Event], span: Span, faults: Sequence[FaultR
             return covered(lane, roles(name)["member"], _removed(f"{name} is no longer a member"))
         if heading == _API_SERVERS:
             return _halted(lane, faults, name, "kube-apiserver", _readiness(0.0, name, ready=False))
-        if heading == _VIRTUAL_IP:  # read on the machines
-            return lane
         if heading == _BACKENDS:
             return covered(lane, no_balancer, unknown("the load balancer does not respond"))
         if heading == _LEASES:
             for node in dict.fromkeys(change.label for change in lane if change.state == "held"):
                 down = Change(0.0, "bad", "none", f"The {name} on {node} holds the Lease, but does not run")
                 lane = _halted(lane, faults, node, name, down)
-        return covered(lane, no_api, unknown("the API could not be watched"))
+        return covered(lane, [] if heading == _VIRTUAL_IP else no_api, unknown("the API could not be watched"))
 
     def final(heading: str, name: str, lane: list[Change]) -> list[Change]:
         absences = [] if heading == _MEMBERS else roles(name)["control-plane"]

@@ -29,7 +29,7 @@ async def serve(host: Host, config: dict[str, str], *, task_status: object = Non
 
 async def _until(condition: Callable[[], Awaitable[bool]]) -> None:
     with trio.fail_after(60):
-        while not await condition():  # noqa: ASYNC110  (nothing signals it)
+        while not await condition():
             await trio.sleep(0.05)
 
 

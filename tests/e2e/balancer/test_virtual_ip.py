@@ -9,6 +9,7 @@ import trio
 
 from ha.spec.vocabulary import NetworkName
 from ha.world.real.world import open_world
+from tests.e2e.world.in_fabric import require_namespaces
 from tests.fakes.virtual_ip import NODES, exercise
 from tests.programs import require
 
@@ -19,6 +20,8 @@ from tests.programs import require
 )
 def test_address_follows_faults(network: NetworkName, program: str | None, tmp_path: Path) -> None:
     binary = program and str(require(program))
+    if network == "namespaces":
+        require_namespaces()
 
     async def main() -> None:
         async with open_world(nodes=NODES, directory=tmp_path, network=network) as world:
