@@ -33,8 +33,8 @@ from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.kinds import NODE
 from ha.report.membership import REMOVED
-from ha.report.quorum import alarm_text, quorum_loss
 from ha.report.observed import holders_text
+from ha.report.quorum import alarm_text, quorum_loss
 from ha.system.state import SystemState
 from ha.world import Address, Network
 from ha.world.real.network import LoopbackNetwork

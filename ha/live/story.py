@@ -30,9 +30,9 @@ from ha.history import (
 from ha.history.result import DegradedWindow, FaultRecord, Restart, Window
 from ha.report.fault_text import victim_state
 from ha.report.lanes import holder_node
+from ha.report.observed import holders_text
 from ha.report.quorum import alarm_text
 from ha.report.repair import step_progress
-from ha.report.observed import holders_text
 from ha.report.text import GROUPS, capitalized, degradation, enumeration, restarts, seconds
 
 Kind: TypeAlias = Literal["fault", "undo", "step", "good", "bad", "violation"]

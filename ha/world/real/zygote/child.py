@@ -172,7 +172,9 @@ def _new_host(spec: ChildSpec, log: Log, spawn: Callable[..., None]) -> tuple[Re
         process=spec.name,
         address=spec.address,
         subnet=setup.subnets[spec.node],
-        net=LoopbackNetwork(spec.address, routes, disks, wall_clock=clock.now, announcements=Announcements(disks.parent))
+        net=LoopbackNetwork(
+            spec.address, routes, disks, wall_clock=clock.now, announcements=Announcements(disks.parent)
+        )
         if spec.fabric is None
         else NodeNetwork(spec.address, wall_clock=clock.now),
         disk=RealDisk(directory, disk_faults),
