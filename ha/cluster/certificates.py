@@ -65,7 +65,7 @@ class Certificates(msgspec.Struct, frozen=True, kw_only=True):
         return self.components[node, component] if self.components else None
 
 
-def issue_certificates(  # noqa: C901  (one line for each certificate)
+def issue_certificates(  # noqa: C901, PLR0912  (one line for each certificate)
     world: World, topology: Topology, spares: Mapping[str, str] | None = None, expires_at: int | None = None
 ) -> Certificates:
     """Create the authorities of a cluster, and issue all its certificates. `spares`: the roles of spare machines."""
