@@ -63,12 +63,12 @@ def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
     is_known = run.result.system is None
     nodes, path = run.result.nodes, _path(group, requests) if is_known else ()
     faults = [fault for fault in run.result.faults if fault.nodes and (not path or _touches(fault, path, nodes))]
-    nodes = nodes_at(nodes, run.events, window.start_s + window.length_s / 2)
+    voting = nodes_at(nodes, run.events, window.start_s + window.length_s / 2)
     degraded = None if is_known else run.result.degradation.get(group)
     slow_s = (degraded.slow_s if degraded else None) or floor_s(group)
     triggers = [fault for fault in faults if _is_trigger(fault, window, requests, slow_s)]
     during = Window(window.start_s, window.end_s - min(FLOOR_S, window.length_s / 2))
-    sufficient = _sufficient(faults, during, path or _API_PATH, nodes) if is_known and group != "service" else []
+    sufficient = _sufficient(faults, during, path or _API_PATH, voting) if is_known and group != "service" else []
     found, spans = [fault for fault, _ in sufficient], {span for _, span in sufficient}
     is_explained = bool(spans) and 2 * sum(span.length_s for span in spans) >= window.length_s
     if not is_explained or min(span.start_s for span in spans) > window.start_s + floor_s(group):

@@ -60,8 +60,8 @@ def evaluate_repair(expect: Expect, repair: Repair | None, span_possible_s: floa
     """Yield one claim for each limit of the repair and of its loss. `span_possible_s`: with the uncertain writes."""
     if expect.repair is not None:
         limits = (
-            ("until the last step", expect.repair.steps, repair and repair.steps_s),
-            ("until writes succeed", expect.repair.writes, repair and repair.writes_s),
+            ("until the last step", expect.repair.steps, repair.steps_s if repair else None),
+            ("until writes succeed", expect.repair.writes, repair.writes_s if repair else None),
         )
         for what, bound, taken_s in limits:
             if bound is not None:
@@ -70,7 +70,7 @@ def evaluate_repair(expect: Expect, repair: Repair | None, span_possible_s: floa
     if expect.lost is None:
         return
     count = span = None
-    if (loss := repair and repair.loss) is not None:
+    if repair is not None and (loss := repair.loss) is not None:
         note = f", and {loss.uncertain} more may be lost" if loss.uncertain else ""
         count = _Measured(loss.writes, loss.writes + loss.uncertain, f"{loss.writes}{note}")
         span = _Measured(loss.span_s, span_possible_s, f"{loss.span_s:.3f} s{note}")

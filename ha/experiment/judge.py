@@ -230,7 +230,7 @@ def _check(
         faults_may_miss=experiment.missed_faults == "ignored",
         conviction=_expected_violation(scenario),
         expected_down=experiment.expect.down,
-        loss=repaired and repaired.loss,
+        loss=repaired.loss if repaired else None,
     )
     checks = Checks(
         linearizable=linear.verdict,
