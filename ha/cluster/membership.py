@@ -8,7 +8,6 @@ removed member may still serve an old list.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import aclosing
 from typing import TYPE_CHECKING, TypeVar
 from urllib.parse import urlsplit
 
@@ -65,12 +64,6 @@ class MemberQueries:
         if node not in self._clients:
             self._clients[node] = Client(self._host.net, Address(plan.addresses[node], ETCD_CLIENT))
         return self._clients[node]
-
-
-async def status_of(host: Host, plan: Plan, node: str) -> MemberStatus | None:
-    """Query the status of the member on a node. None: it did not respond."""
-    async with aclosing(Client(host.net, Address(plan.addresses[node], ETCD_CLIENT))) as client:
-        return await member_status(client, timeout_s=_TIMEOUT_S)
 
 
 def _has_majority(leader_id: str, members: Collection[Member], statuses: Collection[MemberStatus]) -> bool:

@@ -12,10 +12,10 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from typing import TYPE_CHECKING, TypeAlias
 
 import msgspec
-import trio
 
-from ha.cluster.membership import status_of, with_members, with_settings
+from ha.cluster.membership import with_members, with_settings
 from ha.cluster.ports import ETCD_CLIENT, ETCD_PEER
+from ha.cluster.steps.operator import running_voters, wait_member
 from ha.etcd.api import Alarm, Member
 from ha.etcd.backup import Backup, decode_backup, encode_backup
 from ha.etcd.bolt import DamagedDatabaseError
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
 _REQUEST_S = 30.0
 _TRANSFER_S = 3600.0
 """For requests whose time grows with the database. The timeout of the step ends them earlier."""
-_POLL_S = 0.05
 _FILL_KEY = b"ha-fill"
 _FILL_VALUE_BYTES = 128 << 10
 
@@ -52,14 +51,6 @@ class SavedSnapshot(msgspec.Struct, frozen=True):
 
 def _address(cluster: Cluster, node: str) -> Address:
     return Address(cluster.plan.addresses[node], ETCD_CLIENT)
-
-
-def _members(cluster: Cluster, call: StepCall) -> Sequence[str]:
-    """Return the target, or else the voters that are on."""
-    nodes = call.nodes or [node for node in cluster.plan.voters if cluster.is_on(node)]
-    if not nodes:
-        raise StepFailedError("no etcd member is on")
-    return nodes
 
 
 @asynccontextmanager
@@ -122,9 +113,9 @@ async def restore_snapshot(cluster: Cluster, call: StepCall) -> Evidence:
             await _follow(cluster, members, is_split=is_split)
         for node in [node for node in members if node in cluster.lost]:
             await cluster.bring_back(node)
-        running = await _wait_restored(cluster, call, members, first_revision)
-    evidence = {"snapshot": {"revision": backup.revision}, "cluster": {"revision": first_revision, "members": running}}
-    return evidence | ({"old cluster": {"members": ", ".join(others)}} if others else {})
+        restored = await _wait_restored(cluster, call, members, first_revision)
+    old = {"old cluster": {"members": others}} if others else {}
+    return {"snapshot": {"revision": backup.revision}, "new cluster": restored, **old}
 
 
 def _may_run(cluster: Cluster, node: str) -> bool:
@@ -157,29 +148,18 @@ async def _follow(cluster: Cluster, members: Mapping[str, Member], *, is_split: 
     await cluster.adopt(cluster.members if is_split else members, plan)
 
 
-async def _wait_restored(cluster: Cluster, call: StepCall, members: Mapping[str, Member], revision: int) -> str:
-    """Wait until the members have their new ids and the restored revision. Returns their names.
+async def _wait_restored(cluster: Cluster, call: StepCall, members: Mapping[str, Member], revision: int) -> Evidence:
+    """Wait until the members have a leader, their new ids and the restored revision.
 
-    Members that a ``stop`` step or a fault keeps down are left out. The others need a leader if they are a quorum.
+    Members that a ``stop`` step or a fault keeps down are left out. Without a quorum there is nothing to wait for.
     """
     running = [node for node in members if _may_run(cluster, node)]
-    has_quorum = len(running) > len(members) / 2
+    if len(running) <= len(members) / 2:
+        return {"members": list(members), "kept down": sorted(members.keys() - running)}
     for node in running:
-        while problem := await _problem(cluster, call, members[node], revision, has_quorum=has_quorum):
-            call.waiting(f"the restored member on {node} {problem}")
-            await trio.sleep(_POLL_S)
-    return ", ".join(running) or "none is started"
-
-
-async def _problem(cluster: Cluster, call: StepCall, member: Member, revision: int, *, has_quorum: bool) -> str:
-    status = await status_of(call.host, cluster.plan, member.name)
-    if status is None:
-        return "does not respond" if has_quorum else ""  # the real etcd serves only once it has had a leader
-    if status.member_id != str(member.id):
-        return "does not have its new id"
-    if status.revision < revision:
-        return f"has revision {status.revision}, not {revision}"
-    return "has no leader" if has_quorum and status.leader_id in ("", "0") else ""
+        if (await wait_member(cluster, call, node, revision)).member_id != members[node].id:
+            raise StepFailedError(f"the member on {node} has not started from the restored data: it has another id")
+    return {"members": list(members), "revision": revision}
 
 
 # --- the quota and maintenance
@@ -187,7 +167,7 @@ async def _problem(cluster: Cluster, call: StepCall, member: Member, revision: i
 
 async def fill_store(cluster: Cluster, call: StepCall) -> Evidence:
     """Add keys of a total size. Without a size, overwrite one key until the quota is reached."""
-    nodes, size_bytes = _members(cluster, call), call.step.size_bytes
+    nodes, size_bytes = call.nodes or running_voters(cluster), call.step.size_bytes
     quota_bytes = cluster.plan.topology.etcd.quota_bytes
     if size_bytes is None and quota_bytes > FILL_BYTES_MAX:
         raise StepFailedError(f"the quota is {quota_bytes} bytes: set etcd.quota to at most {FILL_BYTES_MAX}")
@@ -210,7 +190,7 @@ async def fill_store(cluster: Cluster, call: StepCall) -> Evidence:
 
 async def compact(cluster: Cluster, call: StepCall) -> Evidence:
     """Compact through each member, because a request waits only until its own member has freed the pages."""
-    nodes = _members(cluster, call)
+    nodes = call.nodes or running_voters(cluster)
     async with _client(cluster, call, nodes) as client:
         revision = (await client.range(_FILL_KEY, count_only=True)).revision
     for node in nodes:
@@ -232,7 +212,7 @@ async def defragment(cluster: Cluster, call: StepCall) -> Evidence:
 
 
 async def disarm_alarm(cluster: Cluster, call: StepCall) -> Evidence:
-    async with _client(cluster, call, _members(cluster, call)) as client:
+    async with _client(cluster, call, call.nodes or running_voters(cluster)) as client:
         before = await client.alarms()
         for alarm in before:
             await client.disarm(alarm)
