@@ -14,6 +14,7 @@ from hashlib import sha256
 from itertools import chain
 from operator import attrgetter
 from struct import Struct
+from typing import Annotated
 
 import msgspec
 import trio
@@ -39,7 +40,7 @@ class _Lease(msgspec.Struct, frozen=True):
 
 class _Member(msgspec.Struct, frozen=True, rename={"peer_urls": "peerURLs"}):
     id: int
-    peer_urls: list[str]
+    peer_urls: Annotated[list[str], msgspec.Meta(min_length=1)]
     name: str = ""
 
 

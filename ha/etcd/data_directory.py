@@ -6,7 +6,7 @@
 
 A member without a journal founds a new cluster from the database. Its first journal contains the whole state and is
 written atomically. So after a crash there is either no journal, and the import is repeated, or a complete one, and the
-database is ignored.
+database is ignored. After the import the member removes it.
 
 Earlier releases kept the journal in ``raft``, where a runbook that deletes ``data`` would miss it.
 """
@@ -21,7 +21,8 @@ from ha.world import Disk
 
 DATA_DIRECTORY = "data"
 JOURNAL_DIRECTORY = f"{DATA_DIRECTORY}/raft"
-RESTORED_DATABASE = f"{DATA_DIRECTORY}/member/snap/db"
+RESTORED_DIRECTORY = f"{DATA_DIRECTORY}/member"
+RESTORED_DATABASE = f"{RESTORED_DIRECTORY}/snap/db"
 _DEFRAGMENTED = f"{DATA_DIRECTORY}/defragmented"
 _POSITION = re.compile(r"(\d+)-(\d+)")
 _OLD_JOURNAL_DIRECTORY = "raft"

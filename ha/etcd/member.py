@@ -22,7 +22,7 @@ from ha.etcd import REFUSED, REMOVED, SERVING
 from ha.etcd.backup import Backup
 from ha.etcd.bolt import DamagedDatabaseError
 from ha.etcd.cluster_api import ClusterApi, founders, member_id
-from ha.etcd.data_directory import JOURNAL_DIRECTORY, migrate, read_defragmented, read_restored
+from ha.etcd.data_directory import JOURNAL_DIRECTORY, RESTORED_DIRECTORY, migrate, read_defragmented, read_restored
 from ha.etcd.gateway import Gateway, Timing
 from ha.etcd.machine import EtcdMachine
 from ha.etcd.quota import DEFAULT_QUOTA_BYTES, Space
@@ -195,8 +195,12 @@ async def _found_from(host: Host, config: Config, backup: Backup) -> None:
         raise ValueError(f"the engine {config.engine} cannot start from a restored database: use pysyncobj")
     servers = [_founder(config, member.name, member.id, member.peer_urls[0]) for member in backup.members]
     own = next((one for one in servers if one.name == config.name or one.address == config.members[config.name]), None)
+    if len(servers) == 1:  # as in etcd, also with the default flags of a restore
+        own = _founder(config, config.name, servers[0].id, url(config.members[config.name], config.tls))
+        servers = [own]
     if own is None:
         names = ", ".join(server.name for server in servers)
         raise DamagedDatabaseError(f"the restored database lists {names}, but not {config.name}: see --initial-cluster")
     await found_cluster(host, Origin(own.name, founders(servers)), backup.machine(), directory=JOURNAL_DIRECTORY)
+    host.disk.remove(RESTORED_DIRECTORY)
     host.log("founded a cluster from a restored database", revision=backup.revision)

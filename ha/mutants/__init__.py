@@ -53,7 +53,7 @@ def mutant(name: MutantName, component: str, summary: str) -> Callable[[Callable
 def registry() -> dict[MutantName, Mutant]:
     """Return every mutant by its name, sorted by component and name."""
     # These modules register their mutants. They import the components that they patch.
-    from ha.mutants import controlplane, etcd, membership, raft, watches  # noqa: F401, PLC0415
+    from ha.mutants import controlplane, etcd, maintenance, membership, raft, watches  # noqa: F401, PLC0415
 
     return {found.name: found for found in sorted(_MUTANTS.values(), key=lambda one: (one.component, one.name))}
 

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from ha.cluster.monitors.api import ApiMonitor
+from ha.cluster.monitors.backups import BackupMonitor
 from ha.cluster.monitors.base import RareState
 from ha.cluster.monitors.controllers import ControllerMonitor
 from ha.cluster.monitors.failover import BalancerMonitor, TakeoverMonitor
@@ -30,6 +31,7 @@ _MONITORS = (
     RaftMonitor,
     QuorumMonitor,
     StoreMonitor,
+    BackupMonitor,
     OutcomeMonitor,
     ApiMonitor,
     TakeoverMonitor,

@@ -1,5 +1,7 @@
 """The true history of the store: every revision, recorded when it is first applied and never compacted.
 
+A repair that abandons history takes the ledger back.
+
 Monitors compare responses with it. It shares no code with the store.
 """
 
@@ -23,6 +25,7 @@ class Ledger:
         self.revision = 1
         self.epoch = 0
         """How many rollbacks have replaced the history."""
+        self.restores_total = 0
         self.times_s: dict[int, float] = {}
         """When each revision was first applied."""
         self._keys: list[bytes] = []
@@ -36,6 +39,13 @@ class Ledger:
             if kv.key not in self._versions:
                 insort(self._keys, kv.key)
             self._versions.setdefault(kv.key, []).append(kv)
+
+    def reset(self, changes: Sequence[KeyValue], revision: int) -> None:
+        """Continue after `revision`, with only these changes before it."""
+        times_s = {revision: trio.current_time()} | self.times_s
+        self._keys, self._versions, self._log = [], {}, []
+        self.append(revision, changes)
+        self.epoch, self.times_s = self.epoch + 1, times_s
 
     def get(self, key: bytes, revision: int = 0) -> KeyValue | None:
         """Return a key as of a revision. 0: the latest one."""

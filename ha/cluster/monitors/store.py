@@ -1,4 +1,4 @@
-"""Monitors of etcd: revisions, ranges, snapshots, leases, and the outcomes of writes."""
+"""Monitors of etcd: revisions, ranges, snapshots, leases, alarms, and the outcomes of writes."""
 # ruff: noqa: SLF001  (monitors read private state)
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import TypeAlias, cast
 import trio
 from msgspec.structs import replace
 
+from ha.cluster.monitors.backups import machine_state
 from ha.cluster.monitors.base import Call, Monitor, Patch, T, after, around, before
 from ha.cluster.monitors.ledger import Ledger
 from ha.controlplane.apiserver import store as api_store
@@ -59,9 +60,12 @@ class StoreMonitor(Monitor):
         super().__init__(findings, ledger)
         self._snapshots: dict[int, dict[str, object]] = {}
         """The state at the time of each snapshot, by the digest of its log."""
+        self._forced: str | None = None
+        """The node that forces a new cluster, until it has applied its log. That log replaces the ledger."""
 
     def patches(self) -> list[Patch]:
         return [
+            around(Replica, "__init__", self._note_forced),
             before(Store, "commit", self._check_commit),
             around(EtcdService, "range", self._check_range),
             around(EtcdService, "txn", self._check_txn),
@@ -73,9 +77,19 @@ class StoreMonitor(Monitor):
             around(EtcdMachine, "_execute", self._check_command),
         ]
 
+    def _note_forced(self, call: Callable[[], None], *_: object, **options: object) -> None:
+        if options.get("force_new_cluster"):
+            self._forced = current_node()
+        call()
+
+    def _abandon_after(self, revision: int) -> None:
+        self._ledger.reset(self._ledger.changes(0, revision), revision)
+
     def _check_commit(self, node: str, store: Store) -> None:
         if not store._pending:
             return
+        if node == self._forced and store._pending != self._ledger.changes(store.revision, store.revision + 1):
+            self._abandon_after(store.revision)
         if store.revision >= self._ledger.revision:
             self._ledger.append(store.revision + 1, store._pending)
         elif store._pending != self._ledger.changes(store.revision, store.revision + 1):
@@ -98,7 +112,7 @@ class StoreMonitor(Monitor):
         return result
 
     def _check_recent(self, revision: int, newest: int) -> None:
-        if revision < newest:
+        if revision < newest and current_node() != self._forced:
             self._report(f"{current_node()} served revision {revision}, but revision {newest} was already committed")
 
     # ---- snapshots and leases
@@ -115,6 +129,9 @@ class StoreMonitor(Monitor):
 
     def _check_promoted(self, node: str, lessor: Lessor, _term: int) -> None:
         """A new leader restarts the timer of every lease with its full TTL."""
+        if node == self._forced:
+            self._forced = None
+            self._abandon_after(lessor._machine.store.revision)
         timed = {lease for _, lease in lessor._heap}
         for lease, ttl_s in lessor._machine.leases.ttls_s.items():
             if lease not in timed or round(lessor.remaining_s(lease) or 0.0, 6) < ttl_s:
@@ -127,7 +144,12 @@ class StoreMonitor(Monitor):
         return ttl_s
 
     def _check_command(self, call: Callable[[], T], machine: EtcdMachine, request: Request) -> T:
-        """An expiry from an earlier leader has no effect: the new leader may have renewed the lease."""
+        """An expiry from an earlier leader has no effect: the new leader may have renewed the lease.
+
+        No key is put while the alarm NOSPACE is raised.
+        """
+        if type(request) is PutRequest and any(one.alarm == "NOSPACE" for one in machine.alarms):
+            self._report(f"{current_node()} applied a put despite the alarm NOSPACE")
         leases, result = len(machine.leases.ttls_s), call()
         if type(request) is LeaseExpire and request.term < machine.lessor_term and len(machine.leases.ttls_s) < leases:
             self._report(f"the deposed leader of term {request.term} expired lease {request.id}")
@@ -145,7 +167,8 @@ class OutcomeMonitor(Monitor):
 
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)
-        self._index = 0
+        self._position = (0, 0)
+        """The number of restores, and the last index that was applied since. A restore starts a new log."""
         self._allowed: Counter[_Writes] = Counter()
         """How many times each transaction may still be applied."""
         self._unknown: Counter[trio.lowlevel.Task] = Counter()
@@ -164,9 +187,10 @@ class OutcomeMonitor(Monitor):
         ]
 
     def _check_applied(self, _node: str, _machine: EtcdMachine, index: int, command: bytes) -> None:
-        if index > self._index and isinstance(request := decode(command), TxnRequest):
+        position = (self._ledger.restores_total, index)
+        if position > self._position and isinstance(request := decode(command), TxnRequest):
             self._consume_attempt(_writes([op.request_put or op.request_delete_range for op in request.success]))
-        self._index = max(self._index, index)
+        self._position = max(self._position, position)
 
     def _consume_attempt(self, writes: _Writes) -> None:
         if writes in self._allowed:
@@ -240,10 +264,6 @@ def _copy(state: ReplicatedState) -> dict[str, object]:
     return {
         "disks": dict(state.disks),
         "sessions": {name: (one.incarnation, one.floor, set(one.applied)) for name, one in sessions.items()},
-        "revisions": (machine.store.revision, machine.store.compact_revision),
-        "keys": list(machine.store.live(b"\0", b"\0")),
-        "old versions": {key: list(versions) for key, versions in machine.store._versions.items()},
-        "changes": list(machine.store._log),
-        "leases": {lease: (ttl_s, machine.leases.keys(lease)) for lease, ttl_s in machine.leases.ttls_s.items()},
+        **machine_state(machine),
         "term of the lessor": machine.lessor_term,
     }

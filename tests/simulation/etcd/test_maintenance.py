@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 import trio
 
-from ha.etcd.api import Alarm, DeleteRangeRequest, PutRequest, RangeRequest
-from ha.etcd.backup import decode_backup
+from ha.etcd.api import Alarm, DeleteRangeRequest, Member, PutRequest, RangeRequest
+from ha.etcd.backup import decode_backup, encode_backup
+from ha.etcd.bolt import DamagedDatabaseError
 from ha.etcd.client import EtcdClient
-from ha.etcd.data_directory import JOURNAL_DIRECTORY
+from ha.etcd.data_directory import JOURNAL_DIRECTORY, RESTORED_DATABASE
 from ha.etcd.errors import NO_SPACE, EtcdError
 from ha.world import Address
 from tests.fakes.world import FakeWorld
@@ -110,3 +111,34 @@ async def test_the_journal_of_an_earlier_release_moves_into_the_data_directory(a
         await start_member(world, configs(world, ["a"])["a"])
         assert await keys_in(client, b"k") == [b"k"]
         assert world.disk("a", "etcd").list() == ["data"]
+
+
+async def test_a_restore_is_imported_once_whenever_the_power_fails(autojump_clock: trio.abc.Clock) -> None:
+    async with running_cluster(["a"], seed=1) as (world, (address,)):
+        client, config = client_of(world, address), configs(world, ["a"])["a"]
+        await client.put(b"saved", b"")
+        backup = decode_backup(await client.snapshot(address))
+        database = await encode_backup(backup.restored([Member(7, "default", ["http://localhost:2380"])]))
+        for delay_s in (0.0001, 0.001, 0.002, 0.004, 0.008):
+            await world.power_off("a")
+            world.disk("a", "etcd").remove("data")
+            await world.disk("a", "etcd").replace(RESTORED_DATABASE, database)
+            with trio.move_on_after(delay_s):
+                await start_member(world, config)
+            await world.power_off("a")
+            await start_member(world, config)
+            assert await keys_in(client, b"\0", b"\0") == [b"saved"]
+            await client.put(b"later", b"")
+            await world.power_off("a")
+            await world.disk("a", "etcd").replace(RESTORED_DATABASE, database)  # as if its removal was lost
+            await start_member(world, config)
+            assert await keys_in(client, b"\0", b"\0") == [b"later", b"saved"]
+            assert (await client.status(address)).member_id == 7
+
+
+async def test_a_member_refuses_a_damaged_database(autojump_clock: trio.abc.Clock) -> None:
+    async with FakeWorld(seed=1) as world:
+        await world.disk("a", "etcd").replace(RESTORED_DATABASE, b"not a database")
+        with pytest.raises(DamagedDatabaseError, match=RESTORED_DATABASE):
+            await start_member(world, configs(world, ["a"])["a"])
+        assert world.disk("a", "etcd").list("data") == ["member"]
