@@ -158,7 +158,7 @@ class Cluster:
         parser = _RaisingParser()
         add_fault_arguments(parser, until="")
         try:
-            parsed = chaos.parse_fault(parser.parse_args(words), self.state.shape)
+            parsed = chaos.parse_fault(parser.parse_args(words), self.state.shape, self.addresses)
         except SpecError as error:
             raise BadInputError(str(error)) from None
         self._record("chaos", *words, "--detach")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 
 import msgspec
@@ -43,7 +43,7 @@ def chaos(arguments: argparse.Namespace) -> int:
         if not events and not arguments.json:
             print("nothing to undo")
         return _report(events, as_json=arguments.json)
-    fault = parse_fault(arguments, state.shape)
+    fault = parse_fault(arguments, state.shape, [node.name for node in state.nodes])
     if (lost := rules.wiped_majority(state.shape, fault)) is not None:
         print(f"ha: note: this {lost}. Afterwards run 'ha down' and 'ha up'", file=sys.stderr)
     if is_crash(fault) and fault.for_s is not None:
@@ -79,8 +79,8 @@ async def undo(state: SystemState, index: int | None) -> list[FaultEvent]:
     return events
 
 
-def parse_fault(arguments: argparse.Namespace, topology: Topology) -> Fault:
-    """The fault that the arguments describe, checked by the rules of experiments. Raises SpecError."""
+def parse_fault(arguments: argparse.Namespace, topology: Topology, nodes: Collection[str] = ()) -> Fault:
+    """The fault that the arguments describe. `nodes` has those that steps have added. Raises SpecError."""
     given = {name: value for name, value in vars(arguments).items() if value is not None}
     target = {"select": given["target"]} | {name: given[name] for name in ("take", "component") if name in given}
     fields: dict[str, object] = {"fault": given["fault"], "at": 0.0, "target": target}
@@ -103,7 +103,7 @@ def parse_fault(arguments: argparse.Namespace, topology: Topology) -> Fault:
             raise SpecError([_problem(field, f"found {given[field]!r}", allowed)]) from error
         raise SpecError([_problem(field, message)]) from error
     problems = Problems("chaos")
-    rules.manual_fault(topology, fault, problems.report)
+    rules.manual_fault(topology, fault, problems.report, nodes)
     problems.raise_any()
     return fault
 

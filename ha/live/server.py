@@ -266,7 +266,7 @@ class Server:
             if request.path == "/faults":
                 fault = msgspec.json.decode(request.body, type=Fault)
                 problems = Problems("fault")
-                rules.manual_fault(self._topology, fault, problems.report)
+                rules.manual_fault(self._topology, fault, problems.report, [node.name for node in self._seen.nodes])
                 if problems.found:
                     return _text(400, str(problems.found[0]))
                 self._nursery.start_soon(faults.run, fault)

@@ -198,7 +198,7 @@ def _member(event: MemberSample, before: Event | None) -> Entry | None:
             return None
         return _entry(event, alarm_text(event.alarms) if event.alarms else "etcd has no alarm", good=not event.alarms)
     if before is not None and before.reachable != event.reachable:
-        text = "responds again" if event.reachable else "does not respond"
+        text = ("responds again" if before.term else "responds") if event.reachable else "does not respond"
         return _entry(event, f"The etcd member on {event.node} {text}", good=event.reachable)
     return None
 

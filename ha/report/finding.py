@@ -12,6 +12,7 @@ from typing import NamedTuple, TypeAlias
 
 from ha.check.availability import FLOOR_S, PAUSE_S
 from ha.check.causes import causes, in_force, measured_operations, step_causes
+from ha.check.exits import STOPPED_BY_STEP
 from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, split_by_group
 from ha.history import BackendChange, ComponentExit, LeaderClaim, MemberSample, NodeCondition, NodeReady, Operation
@@ -137,7 +138,7 @@ def reactions(run: Run) -> list[str]:
     """Return a clause for each reason why Kubernetes ended components on purpose, such as a failed probe."""
     by_cause: dict[str, list[ComponentExit]] = {}
     for event in run.events:
-        if isinstance(event, ComponentExit) and event.cause:
+        if isinstance(event, ComponentExit) and event.cause and event.cause != STOPPED_BY_STEP:
             by_cause.setdefault(event.cause, []).append(event)
     return [
         f"{first.process} on {first.node} exited: {cause}"

@@ -17,11 +17,11 @@ def tiles(result: Result) -> list[tuple[str, str, str]]:
     is_after_fault = any(fault.is_permanent and fault.injected_s <= found.start_s for fault in result.faults)
     since = "the permanent fault" if is_after_fault else "the first change"
     steps = ("—", "they did not finish") if found.steps_s is None else (text.seconds(found.steps_s), f"since {since}")
-    writes = ("no", "") if found.writes_s is None else (text.seconds(found.writes_s), f"after {since}")
+    writes = ("not seen", "") if found.writes_s is None else (text.seconds(found.writes_s), f"after {since}")
     down = "cluster" if "cluster" in result.down else text.plural(len(result.down), "component")
     return [
         ("Time of the steps", *steps),
-        ("Writes work again", *(("always", "no outage") if found.writes_s == 0 else writes)),
+        ("Last write outage ends", *(("—", "there was none") if found.writes_s == 0 else writes)),
         ("Discarded writes", *(("none", "no rollback") if found.loss is None else (repair.lost_count(found.loss), ""))),
         ("Stays down", down if result.down else "nothing", ""),
     ]

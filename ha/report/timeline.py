@@ -68,11 +68,11 @@ def _ticks_s(span: Span) -> list[float]:
 
 
 def fault_bands(faults: Iterable[FaultRecord], span: Span) -> list[Segment]:
-    """The times in which faults were in force."""
+    """The times in which faults were in force. A permanent one marks only its begin, or it would shade its repair."""
     return [
         Segment(
             start_s=fault.injected_s,
-            end_s=in_force_until_s(fault, span.end_s),
+            end_s=fault.injected_s + fault.took_s if fault.is_permanent else in_force_until_s(fault, span.end_s),
             state="fault",
             title=fault_title(fault),
         )

@@ -88,7 +88,7 @@ def draw(
     width: float = 960.0,
 ) -> Markup:
     """A figure with both drawings. `balancer`: the program that balances the load. `width`: of the wide drawing."""
-    drawings = _Drawing(width, round(width / 190)), _Drawing(360.0, 2)
+    drawings = _Drawing(width, int(width / 190)), _Drawing(360.0, 2)
     for drawing in drawings:
         if system is None:
             _draw_kubernetes(drawing, _by_role(nodes), looks, balancer)

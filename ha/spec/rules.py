@@ -251,8 +251,11 @@ def combination(topology: Topology, spec: Experiment, report: Report) -> None:
         report("expect.recovery.pods_running_elsewhere", message, allowed="topologies with two or more")
 
 
-def manual_fault(topology: Topology, fault: Fault, report: Report) -> None:
-    """Check a fault that is injected by hand into a cluster that stays up. Fields are those of the fault."""
+def manual_fault(topology: Topology, fault: Fault, report: Report, nodes: Collection[str] | None = None) -> None:
+    """Check a fault that is injected by hand into a cluster that stays up. Fields are those of the fault.
+
+    `nodes`: those that the cluster has now. None: any spare machine may have been added.
+    """
     path = "faults[0]."
 
     def report_field(field: str, message: str, *, allowed: str = "", near: str = "") -> None:
@@ -266,7 +269,7 @@ def manual_fault(topology: Topology, fault: Fault, report: Report) -> None:
         duration_s=1e9,
         workloads=[Workload(type="register")],
         faults=[fault],
-        steps=step_rules.adding_spares(topology),
+        steps=step_rules.adding_spares(topology, nodes),
     )
     if fault.source == _FROM_CLIENTS:
         report("from", "only a run has clients that a fault can reach", allowed="nodes")

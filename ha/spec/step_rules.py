@@ -242,10 +242,11 @@ def manual_step(topology: Topology, step: Step, report: Report) -> None:
     on_engine(topology, alone, report_field)
 
 
-def adding_spares(topology: Topology) -> list[Step]:
-    """Return steps that add every spare machine of ``ha up``. A manual fault may hit any of them."""
+def adding_spares(topology: Topology, nodes: Collection[str] | None) -> list[Step]:
+    """Return steps that add the spare machines of ``ha up`` that are among `nodes`, or with None all."""
     spares = spare_machines(topology, None).items()
     return [
         Step(step="add-member" if role == "etcd" else "add-control-plane", target=Target(select=name))
         for name, role in spares
+        if nodes is None or name in nodes
     ]

@@ -55,7 +55,10 @@ def test_bad_input_names_its_field(words: list[str], field: str) -> None:
 
 
 def test_a_fault_can_be_permanent_and_hit_an_added_node() -> None:
-    fault = parse_fault(PARSER.parse_args(["chaos", "kill", "control-plane-4", "--for", "forever"]), TOPOLOGY)
+    arguments = PARSER.parse_args(["chaos", "kill", "control-plane-4", "--for", "forever"])
+    with pytest.raises(SpecError):
+        parse_fault(arguments, TOPOLOGY)
+    fault = parse_fault(arguments, TOPOLOGY, ["control-plane-4"])
     assert (fault.is_permanent, fault.for_s) == (True, None)
     with pytest.raises(SpecError):
         parse_fault(PARSER.parse_args(["chaos", "restart", "worker-1", "--for", "forever"]), TOPOLOGY)
