@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
+from pathlib import Path
 
 import pytest
 import trio
@@ -28,6 +29,7 @@ from tests.fakes.world import FakeWorld
 from tests.simulation.etcd.cluster import client_of, configs, start_member
 
 pytestmark = pytest.mark.usefixtures("autojump_clock")
+_RELEASES = Path(__file__).parents[2] / "data" / "releases"
 both_behaviours = pytest.mark.parametrize("is_hardened", [True, False])
 
 
@@ -270,6 +272,28 @@ async def test_a_majority_of_restored_members_ignores_one_with_the_abandoned_his
         await cluster.start("c")
         await cluster.wait_healthy()
         assert await cluster.keys("c") == [b"second"]
+
+
+@pytest.mark.parametrize("release", ["3edf6ea", "dd3a76e"])
+async def test_the_disks_of_a_release_open_before_and_after_a_change(release: str) -> None:
+    """Each journal has a snapshot and some entries after it, which together hold eight keys."""
+    keys = [b"k%d" % number for number in range(8)]
+    async with FakeWorld(seed=1) as world:
+        cluster = Operator(world, "abc", {})
+        for name in "abc":
+            await world.disk(name, "etcd").replace(
+                "raft/journal", (_RELEASES / release / "journals" / name).read_bytes()
+            )
+        await cluster.start("abc")
+        await cluster.wait_healthy()
+        await cluster.at("a").member_add(cluster.peer_url("d"))
+        await cluster.join("d", "abcd")
+        await cluster.at("a").member_remove((await cluster.members("a"))["c"].id)
+        for name in "abd":
+            await world.kill(name)
+        await cluster.start("ad")
+        assert [await cluster.keys(name) for name in "ad"] == [keys, keys]
+        assert list(await cluster.members("a")) == ["a", "b", "d"]
 
 
 async def _add_a_voter(cluster: Operator) -> None:

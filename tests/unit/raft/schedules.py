@@ -42,6 +42,8 @@ KINDS = {
     "SnapshotReceived": "ack",
     "RequestVote": "request_vote",
     "Vote": "vote",
+    "TimeoutNow": "timeout_now",
+    "FirstDisk": "first_disk",
     "PreVote": "pre_vote",
     "PreVoteGranted": "pre_vote_granted",
     "HigherTerm": "higher_term",
