@@ -70,8 +70,8 @@ class _Handshake(msgspec.Struct, frozen=True, array_like=True, tag_field="type")
     pass
 
 
-class Hello(_Handshake, frozen=True, tag="hello", omit_defaults=True):
-    """The dialler sends the last three fields only if its cluster has changed since it was founded."""
+class Hello(_Handshake, frozen=True, tag="hello"):
+    """The dialler fills in the last three fields only if its cluster has changed since it was founded."""
 
     dialler: str
     acceptor: str
@@ -90,7 +90,7 @@ class Proof(_Handshake, frozen=True, tag="proof"):
     proof: bytes
 
 
-class Welcome(_Handshake, frozen=True, tag="welcome", omit_defaults=True):
+class Welcome(_Handshake, frozen=True, tag="welcome"):
     """The dialler may send messages from now on."""
 
     origin: Origin | None = None

@@ -37,7 +37,7 @@ class Machine(StateMachine, Protocol):
         ...
 
 
-class _Header(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
+class _Header(msgspec.Struct, frozen=True, array_like=True):
     """The first part of a snapshot; the others are the machine's."""
 
     digest: int
