@@ -122,7 +122,7 @@ def with_members(plan: Plan, members: Mapping[str, Member]) -> Plan:
     settings = dict(plan.member_settings)
     binary = next((settings[node].binary for node in plan.voters if node in settings), None)
     for node in nodes:
-        if node not in plan.members:
+        if node not in plan.members or not members[node].name:  # it has a name once it has started
             plan = with_machine(plan, node)
             settings[node] = MemberSettings(
                 initial_cluster=tuple(nodes), initial_cluster_state="existing", binary=binary

@@ -1,0 +1,103 @@
+"""The steps that change the members and the control planes, on the embedded store."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from ha.cluster.system import KUBERNETES
+from ha.experiment.judge import Run
+from ha.experiment.simulation import run_scenario
+from ha.history import MembersChange, Rollback, StepEvent
+from ha.spec.load import scenario
+
+EXPERIMENT = """
+apiVersion: ha/v1
+kind: Experiment
+name: members
+claim: The steps work.
+topologies: [{topology}]
+tuned_for: fast
+duration: 2s
+observe: 200ms
+workloads: [{{type: {workload}, clients: 3, rate: 10}}]
+faults: [{faults}]
+steps: [{steps}]
+"""
+
+
+def _run(directory: Path, steps: list[str], faults: str = "", topology: str = "etcd-3") -> Run:
+    workload, listed = "put" if topology == "etcd-3" else "create", ", ".join(f"{{step: {one}}}" for one in steps)
+    (file := directory / "members.yaml").write_text(
+        EXPERIMENT.format(topology=topology, workload=workload, faults=faults, steps=listed)
+    )
+    return run_scenario(KUBERNETES, scenario(file), seed=1)[0]
+
+
+def _members(run: Run) -> list[str]:
+    """Return the numbers of the voters and the learners after each change, as in ``12+4``."""
+    changes = [one for one in run.events if isinstance(one, MembersChange)]
+    return [
+        "+".join("".join(node[-1] for node in part) for part in (one.voters, one.learners) if part) for one in changes
+    ]
+
+
+def test_members_come_and_go_and_only_used_machines_are_reported(tmp_path: Path) -> None:
+    steps = [
+        "add-member, at: 1s, refused: unhealthy cluster",
+        "remove-member, target: lost",
+        "add-member, as: learner",
+        "promote-member",
+        "move-leader, target: etcd-4",
+        "remove-member, target: etcd-2",
+        "add-member, target: etcd-2",
+        "add-member, target: etcd-1, refused: already exists",
+    ]
+    run = _run(tmp_path, steps, "{fault: stop, target: etcd-3, at: 200ms, for: forever}")
+    assert (run.result.verdict, run.result.down) == ("pass", []), run.result.reason
+    assert _members(run) == ["123", "12", "12+4", "124", "14", "124"]
+    assert [node.name for node in run.result.nodes] == ["etcd-1", "etcd-2", "etcd-3", "etcd-4"]
+    last = [one for one in run.operations if one.store is not None][-3:]
+    assert {one.store.member for one in last} == {"etcd-1", "etcd-2", "etcd-4"}
+
+
+def test_a_forced_cluster_keeps_the_revision_of_its_member_and_is_not_forced_again(tmp_path: Path) -> None:
+    faults = (
+        "{fault: partition, target: etcd-1, at: 200ms, for: 1800ms}, "
+        "{fault: kill, target: etcd-2, at: 1800ms, for: forever}, "
+        "{fault: kill, target: etcd-3, at: 1800ms, for: forever}"
+    )
+    steps = ["force-new-cluster, target: etcd-1, at: 2500ms", "add-member", "restart, target: etcd-1", "wait"]
+    run = _run(tmp_path, steps, faults)
+    assert run.result.verdict == "pass", run.result.reason
+    assert _members(run) == ["123", "1", "14"]
+    (rollback,) = [one for one in run.events if isinstance(one, Rollback)]
+    written = [one for one in run.operations if one.outcome == "ok" and one.type != "read" and one.store is not None]
+    later = [one.store.answer.revision for one in written if one.completed_s > rollback.until_s]
+    assert min(later) == rollback.kept_revision + 1
+    assert run.result.repair.loss.writes > 0
+
+
+@pytest.mark.parametrize(
+    ("steps", "error"),
+    [
+        (["remove-member, target: etcd-3", "remove-member, target: etcd-3"], "member not found"),
+        (["promote-member, target: etcd-1"], "can only promote a learner"),
+        (["stop, target: etcd-1", "force-new-cluster, target: etcd-1"], "no voting member that can run"),
+        (["add-member, as: learner, start: false", "promote-member, timeout: 2s"], "in sync with leader"),
+    ],
+)
+def test_a_step_that_cannot_work_fails_with_the_reason(tmp_path: Path, steps: list[str], error: str) -> None:
+    run = _run(tmp_path, steps)
+    assert run.result.verdict == "fail"
+    assert error in [one for one in run.events if isinstance(one, StepEvent)][-1].error
+
+
+def test_a_control_plane_that_was_reset_joins_again(tmp_path: Path) -> None:
+    steps = ["remove-control-plane, target: control-plane-2", "add-control-plane, target: control-plane-2"]
+    run = _run(tmp_path, steps, topology="stacked-2")
+    assert (run.result.verdict, run.result.down) == ("pass", []), run.result.reason
+    assert _members(run)[-3:] == ["1", "1+2", "12"]
+    backends = [one.evidence["backends"] for one in run.events if isinstance(one, StepEvent)]
+    assert backends == [["control-plane-1"], ["control-plane-1", "control-plane-2"]]
