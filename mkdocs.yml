@@ -36,6 +36,7 @@ nav:
       - Run the example systems: how-to/example-systems.md
       - Test your operator and your manifests: how-to/operators.md
       - Rehearse a repair: how-to/repair.md
+      - Change the members: how-to/members.md
       - Watch a cluster, and break it: how-to/live.md
       - Keep your system running: how-to/keep-a-system.md
       - Use kubectl on a cluster: how-to/kubectl.md
