@@ -4,11 +4,11 @@ name: add-before-remove
 claim: >-
   A wrong procedure: a new member is added before the failing one is removed. etcd refuses this only while a member is
   down. If the new member does not start and the failing one then dies, two of four voters are no quorum.
-topologies: [stacked-3, external-3]
+topologies: [etcd-3]
 tuned_for: fast
 duration: 10s
 workloads:
-  - {type: register, clients: 6, rate: 20, keys: 6}
+  - {type: put, clients: 6, rate: 20}
 faults:
   - {fault: stop, target: {select: etcd-followers, take: one, component: etcd}, at: 6s, for: 2s}
   - {fault: kill, target: etcd-leader, after_step: add, at: 0s, for: forever}

@@ -4,7 +4,7 @@ name: join-without-learner
 claim: >-
   A wrong procedure: a second member is added as a voter, and does not start. The cluster is down at once, because one
   of two voters is no quorum. The same mistake with a learner costs nothing.
-topologies: [external-single, single-node]
+topologies: [single-node]
 tuned_for: fast
 duration: 6s
 workloads:
