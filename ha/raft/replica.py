@@ -204,12 +204,15 @@ class Replica(Engine):
             origin = await bootstrap.join(self._name, self._peers, self._transport.ask_origin)
         fresh_id = self._host.random.getrandbits(ID_BITS)
         journal = await Journal.open(self._host.disk, self._path, fresh_id=fresh_id, origin=origin)
+        recovered_index = None
         try:
             # Random: responses to requests from before a restart may still arrive.
             self._last_read_request = self._host.random.getrandbits(ID_BITS)
             if self._forces:
+                bootstrap.drop_uncommitted(self._host, self._directory, journal)
                 await bootstrap.force_new_cluster(self._host, journal)
             core = self._core = self._create_core(journal)
+            recovered_index = core.commit_index
             if not core.is_newcomer:
                 self._proposals.incarnation = journal.incarnation
             self._set_leadership(core.leader, core.term, core.role)
@@ -222,6 +225,8 @@ class Replica(Engine):
                 task_status.started()
                 await self._drive(core, journal)
         finally:
+            if recovered_index is not None and core.commit_index > recovered_index:  # it has heard of a commit
+                bootstrap.note_commit(self._host, self._directory, core.commit_index, journal.last_index)
             journal.close()
             self._close()
 

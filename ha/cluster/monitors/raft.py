@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from math import inf
 from typing import NamedTuple, TypeAlias, cast
@@ -38,6 +38,8 @@ class RaftMonitor(Monitor):
         self._replicas: dict[str, Replica] = {}
         self._histories: dict[tuple[int, int], RaftHistory] = {}
         self._has_changes = False
+        self._commits: Counter[str] = Counter()
+        """The commit index that each node knows."""
         self._journals: dict[str, tuple[Journal, RaftHistory]] = {}
         """What each node has synced last."""
         self._checked_files: dict[str, SimFile] = {}
@@ -76,6 +78,7 @@ class RaftMonitor(Monitor):
             if replica._proposals.incarnation and replica._proposals.incarnation <= history.sessions.get(core.name, 0):
                 self._report(f"{node} reused an old session after a restart")
             self._replicas[node] = replica
+        self._commits[node] = core.commit_index
         in_force = history.configuration(journal, last_index)
         if core.is_leader and history.leaders.get(core.term) != core.name:
             self._check_elected(node, core, history, in_force)
@@ -201,8 +204,8 @@ class RaftMonitor(Monitor):
         last_journal, abandoned = self._journals.get(node, (None, history))
         self._journals[node] = journal, history
         is_forced = last_journal is journal and abandoned is not history
-        if is_forced and not abandoned.holds(journal, abandoned.synced[name].committed):
-            self._report(f"{node} forced a new cluster without the committed entries that it had synced")
+        if is_forced and not abandoned.holds(journal, min(abandoned.synced[name].committed, self._commits[node])):
+            self._report(f"{node} forced a new cluster without the committed entries that it knew of")
         if journal.is_newcomer:
             if history.synced.pop(name, None) is not None:
                 self._note("disk replaced", node)
