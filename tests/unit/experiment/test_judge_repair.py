@@ -154,7 +154,7 @@ def test_a_removed_member_no_longer_costs_redundancy() -> None:
 
 async def test_a_wrong_procedure_passes_only_with_its_damage_and_all_its_steps() -> None:
     violation = Conviction(by="abandoned-history")
-    assert judged(STALE).result.convicted_by == ["watch-cache", "abandoned-history"]
+    assert judged(STALE).result.convicted_by == ["abandoned-history", "watch-cache"]
     assert judged(STALE, violation=violation).result.verdict == "pass"
     assert judged(STALE, conviction=violation).result.verdict == "pass"
     assert judged(violation=violation).result.verdict == "fail"
