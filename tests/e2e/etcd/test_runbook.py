@@ -66,7 +66,7 @@ def test_a_command_that_hangs_fails_the_run_with_its_output_and_leaves_nothing(t
         {"run": "service etcd restart; service nginx stop; echo unreached", "refused": "nginx does not run"},
         {"run": f"({DAEMON}) & until [ -e $HERE/running ]; do sleep 0.05; done"},
         {"run": 'flock -n "$HERE/lock" true'},
-        {"name": "hangs", "run": DAEMON, "timeout": "3s"},
+        {"name": "hangs", "run": DAEMON, "timeout": "6s"},
         {"run": "true"},
     )
     printed, _ = process.communicate()
