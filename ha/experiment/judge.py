@@ -44,6 +44,7 @@ from ha.history.result import (
 )
 from ha.history.watch import WatchRecord
 from ha.spec import Checker, Conviction, Scenario
+from ha.spec.certificates import EXPIRY
 from ha.spec.comparison import SettlingExperiment
 from ha.spec.durations import format_duration
 from ha.system import System
@@ -226,7 +227,7 @@ def _check(
         unverified=unverified,
         claims=claimed,
         faults=faults,
-        faults_planned=_faults_planned(scenario),
+        faults_planned=_faults_planned(run),
         faults_may_miss=experiment.missed_faults == "ignored",
         conviction=_expected_violation(scenario),
         expected_down=experiment.expect.down,
@@ -267,7 +268,7 @@ def _check_promises(
         unverified=[],
         claims=claimed,
         faults=run.faults,
-        faults_planned=_faults_planned(scenario),
+        faults_planned=_faults_planned(run),
         faults_may_miss=experiment.missed_faults == "ignored",
         conviction=_expected_violation(scenario),
         promises=spec.promises,
@@ -299,9 +300,9 @@ def _first_fault_s(run: RecordedRun, observed: Observed) -> float:
     return min([*(one.injected_s for one in run.disturbances), *alarms_s], default=default_s)
 
 
-def _faults_planned(scenario: Scenario) -> int:
-    experiment = scenario.experiment
-    expiries = experiment.certificates is not None
+def _faults_planned(run: RecordedRun) -> int:
+    experiment = run.scenario.experiment
+    expiries = sum(fault.fault == EXPIRY for fault in run.faults)  # it must not make up for a fault that is missing
     return expiries + sum(len(fault.occurrences_s(experiment.duration_s)) for fault in experiment.faults)
 
 

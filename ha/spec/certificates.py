@@ -40,8 +40,8 @@ class CertificateExpiry(msgspec.Struct, frozen=True, forbid_unknown_fields=True,
     start_within_s: Annotated[
         Period | None,
         Meta(
-            description="The time for the start of the cluster and of the clients. If they need more, the run is "
-            "inconclusive. Default: the duration of a Lease, plus 6s in a simulation, 90s with a real control plane, "
+            description="The time for the start of the cluster and of the clients. If they need more, the run "
+            "ends there. Default: the duration of a Lease, plus 6s in a simulation, 90s with a real control plane, "
             "and otherwise 20s."
         ),
     ] = field(name="start_within", default=None)

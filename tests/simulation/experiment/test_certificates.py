@@ -64,8 +64,8 @@ def test_without_a_renewal_the_cluster_is_down_although_the_observer_reaches_it(
 
 
 def test_certificates_that_are_renewed_in_time_do_not_expire(tmp_path: Path) -> None:
-    text = SCENARIO.replace(EXPIRY, "").replace("  timings", "  certificates: {lifetime: 6s}\n  timings")
-    run = _run(tmp_path, text.replace("duration: 2s", "duration: 6s").replace("at: 1.5s", "at: 500ms"))
+    text = SCENARIO.replace("expire_at: 1s", "expire_at: 4s").replace("duration: 2s", "duration: 5s")
+    run = _run(tmp_path, text.replace("at: 1.5s", "at: 500ms"))
     assert (run.result.verdict, run.result.faults) == ("pass", [])
 
 
