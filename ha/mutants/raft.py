@@ -226,7 +226,7 @@ def _rot_accepted() -> Sequence[Patch]:
 def _empty_disk_votes() -> Sequence[Patch]:
     original = Journal.open.__func__  # type: ignore[attr-defined]
 
-    async def open_(cls: type[Journal], disk: Disk, path: str, *, origin: Origin | None = None, **_: int) -> Journal:
+    async def open_(cls: type[Journal], /, disk: Disk, path: str, *, origin: Origin | None = None, **_: int) -> Journal:
         journal: Journal = await original(cls, disk, path, origin=origin)
         return journal
 
