@@ -86,7 +86,7 @@ PROGRAMS: Mapping[str, Program] = {
         files=("keepalived",),
         version_arguments=("--version",),
         version_pattern=r"^Keepalived v(\d+\.\d+\.\d+)",
-        oldest=(2, 0),
+        oldest=(2, 1),  # for `track_file`
         system_package="keepalived",
     ),
     "kubectl": Program(

@@ -28,7 +28,7 @@ async def serve(host: Host, config: dict[str, str], *, task_status: object = Non
 
 
 async def _until(condition: Callable[[], Awaitable[bool]]) -> None:
-    with trio.fail_after(60):
+    with trio.fail_after(30):
         while not await condition():
             await trio.sleep(0.05)
 
