@@ -6,7 +6,7 @@ claim: >-
   time, writes resume without a repair.
 topologies: [stacked-3-vip]
 tuned_for: fast
-duration: 14s
+duration: 15s
 observe: 100ms
 workloads:
   - {type: create, clients: 16, rate: 20}
