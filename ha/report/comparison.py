@@ -140,17 +140,12 @@ def _exception(result: ComparisonResult, small: ComparedTopology, large: Compare
 
 def render(result: ComparisonResult) -> RenderableType:
     """The table of `ha compare`: the outage and the degradation of writes."""
-    parts: list[RenderableType] = [
-        *(
-            [Text(f"What happens to writes, {measured(result)}:", style="italic"), _table(result)]
-            if result.rows
-            else []
-        ),
-        *(
-            [Text(f"What each repair costs, {measured(result)}:", style="italic"), _repairs(result)]
-            if result.repairs
-            else []
-        ),
+    parts: list[RenderableType] = []
+    if result.rows:
+        parts += [Text(f"What happens to writes, {measured(result)}:", style="italic"), _table(result)]
+    if result.repairs:
+        parts += [Text(f"What each repair costs, {measured(result)}:", style="italic"), _repairs(result)]
+    parts += [
         Text(model_note(result)),
         Text("\n".join(problems(result)), style="yellow"),
         Text("\n".join(advice(result)), style="bold"),
