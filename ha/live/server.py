@@ -241,8 +241,10 @@ class Server:
                 return StreamingResponse(200, self._stream_state, "application/jsonl", {"cache-control": "no-store"})
             case "GET", "/probes" if self._probe is not None:
                 return Response(200, msgspec.json.encode(await self._probe()), "application/json")
-            case "GET", "/virtual-ip":
-                return Response(200, msgspec.json.encode(self._seen.virtual_ip_holders), "application/json")
+            case "GET", "/virtual-ip" if self._faults is not None:  # nothing is observed while no page is open
+                nodes = [node.name for node in self._seen.nodes if "virtual-ip" in node.components]
+                holders = [node for node in nodes if await self._faults.world.holds_address(node)]
+                return Response(200, msgspec.json.encode(holders), "application/json")
             case "GET", "/panel":
                 return await self._panel(request)
             case "GET", "/experiment" | "/report" if self._faults is not None:
