@@ -91,14 +91,12 @@ def test_more_data_than_the_quota_is_refused(monkeypatch: pytest.MonkeyPatch) ->
 
 
 _ONE_STAYS_FULL = [replace(_DEFRAGMENT, target=Target(select=node), after_s=0) for node in ("etcd-1", "etcd-2")]
+_LARGE_WRITE = replace(_FILL, target=_FIRST, size_bytes=140_000)
 _CONDITIONS: dict[MutantName, tuple[Workload, list[Step]]] = {
     "restore-revives-deleted-keys": (_PUT, [_SAVE, _BUMP]),  # the check of readiness has deleted a key
     "restore-forgets-ttls": (_STORE, [_SAVE, _RESTORE]),
     "snapshot-forgets-alarms": (_PUT, [_FILL, _COMPACT, _DEFRAGMENT, _RESTART, replace(_DISARM, after_s=2)]),
-    "full-member-skips-writes": (
-        replace(_PUT, value_bytes=100_000, rate_per_s=4),
-        [_FILL, _COMPACT, *_ONE_STAYS_FULL, _DISARM],
-    ),
+    "full-member-skips-writes": (_PUT, [_FILL, _COMPACT, *_ONE_STAYS_FULL, _DISARM, _LARGE_WRITE]),
 }
 
 
