@@ -14,7 +14,6 @@ import trio
 from ha.check.exits import FAILED_PROBE, REMOVED, STOPPED_BY_STEP
 from ha.cluster import front
 from ha.cluster.apply import apply_manifests
-from ha.cluster.binaries import first_binary
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.changes import ChangingCluster, ServingMembers
 from ha.cluster.down import find_down
@@ -41,7 +40,7 @@ from ha.kube.conditions import condition_status
 from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, NODE, Object
 from ha.kube.taints import UNINITIALIZED, has_taint
-from ha.spec import Experiment, Topology
+from ha.spec import Experiment, Step, Topology
 from ha.spec.expect import CLUSTER
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.machines import spare_machines
@@ -111,6 +110,7 @@ def plan_cluster(
     name: str,
     experiments: Sequence[Experiment] | None,
     programs: Engine[Plan] | None = None,
+    etcd_binary: str | None = None,
 ) -> Plan:
     """Issue the certificates and plan the nodes. See `ha.system.System.deploy` and `plan`."""
     spares = spare_machines(topology, experiments)
@@ -119,7 +119,7 @@ def plan_cluster(
         topology,
         {node: world.address(node) for node in [*topology.node_roles, *spares]},
         spares=spares,
-        etcd_binary=first_binary(topology, experiments),
+        etcd_binary=etcd_binary,
         cluster_token=f"ha-{name}",
         certificates=issue_certificates(world, topology, spares, expiry_time(world, topology, experiments)),
         service_subnet=world.shared_subnet,
@@ -154,6 +154,8 @@ class Cluster(ChangingCluster):
         self.restores_total = 0
         self.restore_tool: RestoreTool | None = None
         """Only the real etcd needs one."""
+        self.find_binary: Callable[[Step], str] | None = None
+        """Returns the executable that a step names. Raises SpecError. None: the store is embedded."""
         self._is_set_up = False
         self._is_new = True
         self._manifests = [path for one in experiments or () for path in one.manifests]

@@ -72,10 +72,19 @@ class _Programs(Engine[Plan]):
 class ClusterWithPrograms(Cluster):
     """A cluster that is ready only when the programs of its topology are."""
 
-    def __init__(self, world: World, topology: Topology, name: str, experiments: Sequence[Experiment] | None) -> None:
+    def __init__(
+        self,
+        world: World,
+        topology: Topology,
+        name: str,
+        experiments: Sequence[Experiment] | None,
+        etcd_binary: str | None = None,
+    ) -> None:
         assert isinstance(world, RealWorld), "ha.spec refuses to simulate a user's programs"
         self._engine = _Programs(world)
-        super().__init__(world, plan_cluster(world, topology, name, experiments, self._engine), experiments)
+        super().__init__(
+            world, plan_cluster(world, topology, name, experiments, self._engine, etcd_binary), experiments
+        )
         self._replicas = {(node, one.name): one for node in self.nodes for one in topology.programs_on(node)}
         self._running_since: dict[int, float] = {}
         """By pid: when a program without a readiness probe was first seen."""

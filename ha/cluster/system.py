@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from functools import partial
 
+from ha.cluster.binaries import find_binary, first_binary
 from ha.cluster.cluster import Cluster, plan_cluster
 from ha.cluster.hiccups import hiccups
 from ha.cluster.invariants import CHECKERS, has_monitors
@@ -30,11 +31,16 @@ def deploy(world: World, topology: Topology, name: str, experiments: Sequence[Ex
 
 
 def _new_cluster(world: World, topology: Topology, name: str, experiments: Sequence[Experiment] | None) -> Cluster:
-    if not topology.programs:
-        return Cluster(world, plan_cluster(world, topology, name, experiments), experiments)
-    from ha.cluster.programs import ClusterWithPrograms  # noqa: PLC0415  (it imports the real world)
+    binary = first_binary(topology, experiments)
+    if topology.programs:
+        from ha.cluster.programs import ClusterWithPrograms  # noqa: PLC0415  (it imports the real world)
 
-    return ClusterWithPrograms(world, topology, name, experiments)
+        cluster: Cluster = ClusterWithPrograms(world, topology, name, experiments, binary)
+    else:
+        cluster = Cluster(world, plan_cluster(world, topology, name, experiments, etcd_binary=binary), experiments)
+    if engine_of(topology, "etcd").is_real:
+        cluster.find_binary = lambda step: find_binary(topology, step).path
+    return cluster
 
 
 class _Kubernetes:

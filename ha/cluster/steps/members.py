@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 import trio
 from msgspec.structs import replace
 
-from ha.cluster.binaries import find_binary
 from ha.cluster.membership import by_name, with_members, with_settings
 from ha.cluster.ports import ETCD_CLIENT, ETCD_FORCED, ETCD_PEER
 from ha.cluster.steps.control_planes import start_control_plane
@@ -32,7 +31,6 @@ from ha.etcd.api import Member
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import MEMBER_NOT_FOUND, EtcdError
 from ha.history import Rollback
-from ha.spec.engines import engine_of
 from ha.spec.problems import SpecError
 from ha.system import StepCall, StepFailedError
 from ha.system.logs import log_end
@@ -237,9 +235,9 @@ async def change_binary(cluster: Cluster, call: StepCall) -> Evidence:
     """Restart one member after the other, the leader last. Each must catch up before the next one stops."""
     assert call.step.binary is not None, "ha.spec requires it"
     binary = None
-    if engine_of(cluster.plan.topology, "etcd").is_real:
+    if cluster.find_binary is not None:
         try:
-            binary = (await trio.to_thread.run_sync(find_binary, cluster.plan.topology, call.step)).path
+            binary = await trio.to_thread.run_sync(cluster.find_binary, call.step)
         except SpecError as error:
             raise StepFailedError(str(error)) from error
     for node in call.nodes:
