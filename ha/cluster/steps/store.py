@@ -20,9 +20,9 @@ from ha.etcd.api import Alarm, Member
 from ha.etcd.backup import Backup, decode_backup, encode_backup
 from ha.etcd.bolt import DamagedDatabaseError
 from ha.etcd.client import EtcdClient
+from ha.etcd.cluster_api import member_id
 from ha.etcd.data_directory import DATA_DIRECTORY, RESTORED_DATABASE
 from ha.etcd.errors import NO_SPACE, CompactedError, EtcdError
-from ha.etcd.member import member_id
 from ha.history import Rollback
 from ha.spec.steps import FILL_BYTES_MAX
 from ha.system import StepCall, StepFailedError
