@@ -8,6 +8,7 @@ rounds: 3
 failures:
   - {title: Replace a dead control plane, experiment: replace-control-plane}
   - {title: Replace a dead etcd member, experiment: replace-dead-member}
+  - {title: Restore a snapshot, experiment: restore-from-snapshot}
 workloads:
   - {type: create, clients: 24, rate: 30}
   - {type: register, clients: 6, rate: 10, keys: 10}
