@@ -7,6 +7,7 @@ external etcd. With ``HA_TOPOLOGIES=all`` it runs on all of them.
 from __future__ import annotations
 
 import os
+import re
 
 import pytest
 from msgspec.structs import replace
@@ -21,6 +22,8 @@ from ha.spec.override import override
 pytestmark = pytest.mark.catalogue
 
 EACH = os.environ.get("HA_TOPOLOGIES") == "all"
+RATE_PER_S_MAX = 12.0
+WITHOUT_PODS = {"register", "create", "lock", "store", "watch"}
 EXPERIMENTS = [
     (name, spec)
     for name, path in catalogue().items()
@@ -36,15 +39,20 @@ PAIRS = [
 
 
 def _with_light_load(spec: Scenario) -> Scenario:
-    """The scenario with fewer requests and polls, which take most of the time of a simulation."""
-    if spec.experiment.expect.conviction is not None:
-        return spec  # the bug needs the full load
+    """The scenario with fewer requests and polls, which take most of the time of a simulation, and no idle workers."""
+    experiment, topology = spec.experiment, spec.topology
+    if experiment.expect.conviction is not None or experiment.steps:
+        return spec  # a bug or a loss needs the full load
     workloads = [
-        one if one.rate_per_s is None or one.type == "deployment" else replace(one, rate_per_s=one.rate_per_s / 3)
-        for one in spec.experiment.workloads
+        one
+        if one.rate_per_s is None or one.type == "deployment"
+        else replace(one, rate_per_s=min(one.rate_per_s / 3, RATE_PER_S_MAX))
+        for one in experiment.workloads
     ]
-    observe_s = max(spec.experiment.observe_s, 0.15)
-    return replace(spec, experiment=replace(spec.experiment, workloads=workloads, observe_s=observe_s))
+    if {one.type for one in workloads} <= WITHOUT_PODS and not re.search("worker|'all'", repr(experiment.faults)):
+        topology = replace(topology, nodes=[group for group in topology.nodes if group.role != "worker"])
+    experiment = replace(experiment, workloads=workloads, observe_s=max(experiment.observe_s, 0.15))
+    return replace(spec, topology=topology, experiment=experiment)
 
 
 @pytest.mark.parametrize(("name", "topology"), PAIRS)

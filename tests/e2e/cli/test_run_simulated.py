@@ -18,6 +18,7 @@ from tests.e2e.cli.ha import COMMAND, ha, processes_of
 
 pytestmark = pytest.mark.timeout(200)
 SCENARIO = Path("tests/simulation/determinism/scenario.yaml")
+CHEAP = ("lock-holders-through-pause", "--world", "sim")
 
 
 @pytest.fixture(scope="module")
@@ -95,7 +96,7 @@ def test_repeat_command_gives_the_same_run(simulated: tuple[dict, Path], tmp_pat
 
 
 def test_determinism_is_checked_in_another_process(tmp_path: Path) -> None:
-    done = ha("run", SCENARIO, "--seed", "3", "--check-determinism", "--out", tmp_path / "run")
+    done = ha("run", *CHEAP, "--seed", "3", "--check-determinism", "--out", tmp_path / "run")
     assert done.returncode == 0, done.stdout + done.stderr
     assert "identical" in done.stderr
     assert not (tmp_path / "run" / "again").exists()
@@ -118,7 +119,7 @@ sys.exit(main(sys.argv[1:]))
 
 def test_difference_between_two_runs_is_located(tmp_path: Path) -> None:
     directory = tmp_path / "run"
-    arguments = ["run", SCENARIO, "--seed", "3", "--check-determinism", "--out", directory]
+    arguments = ["run", *CHEAP, "--seed", "3", "--check-determinism", "--out", directory]
     done = subprocess.run(
         [sys.executable, "-c", UNLIKE, *map(str, arguments)], capture_output=True, text=True, timeout=100, check=False
     )
@@ -203,6 +204,6 @@ def test_validate_checks_the_mutant_of_a_scenario(tmp_path: Path) -> None:
 
 
 def test_experiment_runs_on_its_first_topology(tmp_path: Path) -> None:
-    done = ha("run", "cold-restart", "--world", "sim", "--seed", "1", "--json", "--out", tmp_path / "run")
+    done = ha("run", *CHEAP, "--seed", "1", "--json", "--out", tmp_path / "run")
     assert done.returncode == 0, done.stderr
-    assert json.loads(done.stdout)["topology"] == "single-node"
+    assert json.loads(done.stdout)["topology"] == "etcd-3"

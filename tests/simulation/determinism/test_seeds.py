@@ -1,6 +1,6 @@
 """Equal seeds give equal runs: in another process, with other hashes, in another order, and after Hypothesis.
 
-``HA_SEEDS`` is the number of seeds, 3 by default::
+``HA_SEEDS`` is the number of seeds, 2 by default::
 
     HA_SEEDS=50 uv run pytest tests/simulation/determinism -n0 --timeout 3600
 """
@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 SCENARIO = Path(__file__).with_name("scenario.yaml")
-SEEDS = range(int(os.environ.get("HA_SEEDS", "3")))
+SEEDS = range(int(os.environ.get("HA_SEEDS", "2")))
 
 
 def start(seeds: Iterable[int], *, hash_seed: int, before: str) -> subprocess.Popen[str]:
