@@ -38,7 +38,9 @@ _REFERENCE_LIMIT_S = 30.0
 """Whole runs never find some bugs. This limit saves hours, and can only make the reference look faster."""
 
 
-class _Task(msgspec.Struct, frozen=True):
+class Task(msgspec.Struct, frozen=True):
+    """One search. `mutant` and `round` determine its seeds."""
+
     space: Space
     mutant: str
     round: int
@@ -46,7 +48,7 @@ class _Task(msgspec.Struct, frozen=True):
     shrink_s: float
 
 
-class _Search(msgspec.Struct, frozen=True):
+class Search(msgspec.Struct, frozen=True):
     """The outcome of one search. `kinds`: the checkers that found a violation in time."""
 
     cases: int
@@ -56,12 +58,13 @@ class _Search(msgspec.Struct, frozen=True):
 
 
 class _Figures(msgspec.Struct, frozen=True):
-    branching: _Search
-    whole_runs: _Search | None
+    branching: Search
+    whole_runs: Search | None
     faults: int | None
 
 
-def _measure(task: _Task) -> tuple[_Task, _Figures]:
+def search_trees(task: Task) -> tuple[Search, Finding | None]:
+    """Search as ``ha fuzz`` does, in this process and its forks."""
     frontier = Frontier(task.space)
 
     def grow_tree(seed: int) -> TreeResult:
@@ -69,7 +72,11 @@ def _measure(task: _Task) -> tuple[_Task, _Figures]:
         frontier.add(explored)
         return explored
 
-    branching, finding = _search(task, grow_tree, task.within_s)
+    return _search(task, grow_tree, task.within_s)
+
+
+def _measure(task: Task) -> tuple[Task, _Figures]:
+    branching, finding = search_trees(task)
     if task.round > 0:
         return task, _Figures(branching, None, None)
     whole_runs, _ = _search(task, partial(_run_whole, task.space), min(task.within_s, _REFERENCE_LIMIT_S))
@@ -77,7 +84,7 @@ def _measure(task: _Task) -> tuple[_Task, _Figures]:
     return task, _Figures(branching, whole_runs, faults)
 
 
-def _search(task: _Task, explore: Callable[[int], TreeResult], limit_s: float) -> tuple[_Search, Finding | None]:
+def _search(task: Task, explore: Callable[[int], TreeResult], limit_s: float) -> tuple[Search, Finding | None]:
     seeds = count(CYCLE * Random(f"{task.mutant}/{task.round}").getrandbits(28))
     begun_s, cases, virtual_s = _processor_s(), 0, 0.0
     while True:
@@ -86,9 +93,9 @@ def _search(task: _Task, explore: Callable[[int], TreeResult], limit_s: float) -
         virtual_s += explored.virtual_s
         spent_s = _processor_s() - begun_s
         if explored.finding is not None and spent_s <= task.within_s:
-            return _Search(cases, virtual_s, spent_s, explored.finding.judged.kinds), explored.finding
+            return Search(cases, virtual_s, spent_s, explored.finding.judged.kinds), explored.finding
         if spent_s > limit_s:
-            return _Search(cases, virtual_s, spent_s, []), None
+            return Search(cases, virtual_s, spent_s, []), None
 
 
 def _run_whole(space: Space, seed: int) -> TreeResult:
@@ -115,7 +122,7 @@ def _processor_s() -> float:
 def _run(spec: Mutants, session: Session[_Figures]) -> None:
     topology = spec.topologies[spec.topology]
     searches = [
-        _Task(Space(topology=topology, mutant=cast(MutantName, name)), name, i, spec.within_s, spec.shrink_s)
+        Task(Space(topology=topology, mutant=cast(MutantName, name)), name, i, spec.within_s, spec.shrink_s)
         for i, name in sorted(session.remaining(), key=lambda step: step[1])  # spreads the slow first rounds evenly
     ]
     with process_pool(session.jobs) as pool:
@@ -126,15 +133,15 @@ def _run(spec: Mutants, session: Session[_Figures]) -> None:
             session.record(task.round, task.mutant, found)
 
 
-def _cases_per_minute(searches: list[_Search]) -> float:
+def _cases_per_minute(searches: list[Search]) -> float:
     return 60 * sum(one.cases for one in searches) / sum(one.spent_s for one in searches)
 
 
-def _speed(searches: list[_Search]) -> float:
+def _speed(searches: list[Search]) -> float:
     return sum(one.virtual_s for one in searches) / sum(one.spent_s for one in searches)
 
 
-_TOTALS: list[tuple[str, str, Callable[[list[_Search]], float], dict[str, float]]] = [
+_TOTALS: list[tuple[str, str, Callable[[list[Search]], float], dict[str, float]]] = [
     ("median time to find", "s", lambda searches: median(one.spent_s for one in searches), {"ratio_at_most": 0.25}),
     ("cases per core minute", "cases", _cases_per_minute, {"ratio_at_least": 10.0}),
     ("virtual time per core second", "s", _speed, {}),
@@ -161,7 +168,7 @@ def _summarize(spec: Mutants, session: Session[_Figures]) -> Measured:
     return Measured(rows=rows, tables=[_scoreboard(found)])
 
 
-def _time_to_find(search: _Search) -> float | str:
+def _time_to_find(search: Search) -> float | str:
     return round(search.spent_s, 1) if search.kinds else f"> {search.spent_s:.0f}"
 
 

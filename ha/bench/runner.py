@@ -25,6 +25,7 @@ MEASURES: dict[MeasureName, str] = {
     "load-balancer": "ha.bench.load_balancer:MEASURE",
     "memory": "ha.bench.memory:MEASURE",
     "mutants": "ha.bench.mutants:MEASURE",
+    "mutations": "ha.bench.mutations:MEASURE",
     "network": "ha.bench.network:MEASURE",
     "scale": "ha.bench.scale:MEASURE",
     "simulation-speed": "ha.bench.simulation_speed:MEASURE",

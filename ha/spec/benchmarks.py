@@ -31,6 +31,7 @@ MeasureName: TypeAlias = Literal[
     "load-balancer",
     "memory",
     "mutants",
+    "mutations",
     "network",
     "scale",
     "simulation-speed",

@@ -17,6 +17,7 @@ from ha.spec.benchmarks import (
 )
 from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
+from ha.spec.mutation_benchmark import Mutations
 from ha.spec.network_benchmark import NetworkBenchmark
 from ha.spec.scale_benchmark import Scale
 
@@ -30,6 +31,7 @@ MEASURES: dict[MeasureName, type[Benchmark]] = {
     "load-balancer": LoadBalancing,
     "memory": Memory,
     "mutants": Mutants,
+    "mutations": Mutations,
     "network": NetworkBenchmark,
     "scale": Scale,
     "simulation-speed": SimulationSpeed,
