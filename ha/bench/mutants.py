@@ -22,15 +22,16 @@ from msgspec.structs import replace
 
 from ha.bench.measure import Measure, Measured, Session, row
 from ha.bench.pool import process_pool
-from ha.fuzz import trial
+from ha.fuzz import tree, trial
 from ha.fuzz.cases import draw_root
 from ha.fuzz.frontier import Frontier
 from ha.fuzz.schedules import Schedules
-from ha.fuzz.search import explore, shrink
+from ha.fuzz.search import shrink
 from ha.fuzz.tasks import CYCLE, Finding, Space, TreeResult
 from ha.history.benchmark import FigureTable
 from ha.spec import MutantName, Mutants
 from ha.world import Random
+from ha.world.real.resource_usage import measure_processes
 
 _DISTURBANCES = 4
 """Steps with faults in a whole run: about as many as on the longest path of a tree."""
@@ -65,10 +66,15 @@ class _Figures(msgspec.Struct, frozen=True):
 
 def search_trees(task: Task) -> tuple[Search, Finding | None]:
     """Search as ``ha fuzz`` does, in this process and its forks."""
-    frontier = Frontier(task.space)
+    frontier, pid, begun = Frontier(task.space), os.getpid(), os.times()
+    limit_s = _processor_s() + task.within_s
+
+    def is_late() -> bool:
+        """Include the forks that still run. Reading their times is slow, so wait until the limit can be reached."""
+        return os.times().elapsed - begun.elapsed > task.within_s and measure_processes([pid])[pid].cpu_s > limit_s
 
     def grow_tree(seed: int) -> TreeResult:
-        explored = explore(task.space, seed, frontier.take_root(seed))
+        explored = tree.explore(frontier.take_root(seed) or draw_root(task.space, seed), seed, is_late)
         frontier.add(explored)
         return explored
 
