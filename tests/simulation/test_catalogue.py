@@ -22,7 +22,7 @@ from ha.spec.override import override
 pytestmark = pytest.mark.catalogue
 
 EACH = os.environ.get("HA_TOPOLOGIES") == "all"
-RATE_PER_S_MAX = 12.0
+RATES_PER_S_MAX = 24.0
 WITHOUT_PODS = {"register", "create", "lock", "store", "watch"}
 EXPERIMENTS = [
     (name, spec)
@@ -43,10 +43,9 @@ def _with_light_load(spec: Scenario) -> Scenario:
     experiment, topology = spec.experiment, spec.topology
     if experiment.expect.conviction is not None or experiment.steps:
         return spec  # a bug or a loss needs the full load
+    paced = [one for one in experiment.workloads if one.rate_per_s is not None and one.type != "deployment"]
     workloads = [
-        one
-        if one.rate_per_s is None or one.type == "deployment"
-        else replace(one, rate_per_s=min(one.rate_per_s / 3, RATE_PER_S_MAX))
+        replace(one, rate_per_s=min(one.rate_per_s / 3, RATES_PER_S_MAX / len(paced))) if one in paced else one
         for one in experiment.workloads
     ]
     if {one.type for one in workloads} <= WITHOUT_PODS and not re.search("worker|'all'", repr(experiment.faults)):
