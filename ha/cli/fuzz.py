@@ -72,7 +72,9 @@ def fuzz(arguments: argparse.Namespace) -> int:
         return fuzz_system(arguments, limits)
     topology = load_topology(arguments.topology, engine=arguments.engine, world="sim")
     behaviour = arguments.behaviour or (topology.behaviour if _names_behaviour(document) else None)
-    space = Space(topology=topology, mutant=arguments.mutant, behaviour=behaviour)
+    space = Space(
+        topology=topology, mutant=arguments.mutant, behaviour=behaviour, repairs=arguments.repairs or "sometimes"
+    )
     _check_mutant(space)
     tally = Tally()
     interrupted = False

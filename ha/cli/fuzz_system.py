@@ -34,7 +34,7 @@ from ha.spec.write import dump
 from ha.systems import require_runnable
 
 BUDGET_S = 300.0
-_SIMULATION_OPTIONS = ("jobs", "cluster", "mutant", "engine", "behaviour")
+_SIMULATION_OPTIONS = ("jobs", "cluster", "mutant", "engine", "behaviour", "repairs")
 
 
 class _Runs:

@@ -7,9 +7,11 @@ from typing import get_args
 from msgspec.structs import replace
 
 from ha.fuzz.paths import Path, Step
+from ha.fuzz.repairs import MEMBERS_MIN, with_repair
 from ha.fuzz.shapes import SOON_COMPACTED, draw_topology, pick, unit_s
 from ha.fuzz.tasks import CYCLE, Space
 from ha.spec import Experiment, Internal, Scenario, Topology, Workload
+from ha.spec.engines import engine_of
 from ha.spec.vocabulary import Behaviour
 from ha.world import Random
 
@@ -64,7 +66,16 @@ def draw_root(space: Space, seed: int) -> Path:
     base = Scenario(
         name=experiment.name, topology=topology, experiment=experiment, world="sim", seed=seed, mutant=space.mutant
     )
-    return Path(base_scenario=base, steps=(Step(seed=0, length_s=4 * unit_s(topology)),))
+    first = Step(seed=0, length_s=4 * unit_s(topology))
+    if _has_repair(space, seed, topology):
+        base = with_repair(Random(f"{seed}/repair"), base, first.length_s)
+    return Path(base_scenario=base, steps=(first,))
+
+
+def _has_repair(space: Space, seed: int, topology: Topology) -> bool:
+    is_due = seed % CYCLE == 2 or seed % (4 * CYCLE) == 4 * CYCLE - 1
+    is_able = engine_of(topology, "etcd").has_own_raft and topology.count(topology.etcd_role) >= MEMBERS_MIN
+    return is_able and (space.repairs == "always" or (space.repairs == "sometimes" and is_due))
 
 
 def _draw_behaviour(space: Space, seed: int) -> Behaviour:

@@ -65,6 +65,9 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
         rules.combination(topology, experiment, problems.report)
         if rules.hits_a_target_twice(experiment):  # valid, but the second fault would add little
             return False
+        if experiment.steps:  # how many disks may be lost depends on the members at that moment
+            loses_disk = any(fault.fault in ("wipe-disk", "bit-flip") for fault in experiment.faults)
+            return not (problems.found or loses_disk or self.liveness)
         members = topology.names(topology.etcd_role)
         lost_disks = sum(
             1 if fault.target.select in (*members, "etcd-leader") or fault.target.take == "one" else inf

@@ -9,13 +9,13 @@ import msgspec
 from ha.fuzz.paths import Path
 from ha.history.result import Verdict
 from ha.spec import MutantName, Scenario, Topology
-from ha.spec.vocabulary import Behaviour
+from ha.spec.vocabulary import Behaviour, Repairs
 
 CYCLE = 5
 """Seeds form cycles of this length. A search starts with a cycle, unless the user chooses the first seed.
 
 The first seed is *broad*: it combines watches, queries, snapshots and small buffers, to find shallow bugs at once.
-The last seed has a control plane, which takes longer to simulate than the other seeds together.
+The third seed has a repair. The last has a control plane, which takes longer to simulate than the others together.
 The order is not random: a one-minute search has so few seeds that it might draw no control plane.
 """
 
@@ -29,6 +29,8 @@ class Space(msgspec.Struct, frozen=True, kw_only=True):
     """A bug that is planted in every case."""
     behaviour: Behaviour | None = None
     """None: each seed draws one. With a mutant it is hardened, because some break code that only runs there."""
+    repairs: Repairs = "sometimes"
+    """Which trees also run a repair (`ha.fuzz.repairs`)."""
 
 
 class CaseResult(msgspec.Struct, frozen=True, kw_only=True):

@@ -122,6 +122,7 @@ class _Tree:
             last = self._follow(last, self._schedules.wait(last.path), [], keep=False)
         if last is not None and not self.explored.healed:
             has_core = not last.path.base_scenario.topology.store_alone or self._random.random() < 0.4
+            has_core = has_core and not last.path.base_scenario.experiment.steps  # the members of a core would change
             self._heal(self._schedules.lose_minority(last.path) if has_core else self._schedules.wait(last.path))
 
     def _follow(self, parent: _Node, path: Path, wanted: list[RareState], *, keep: bool = True) -> _Node | None:

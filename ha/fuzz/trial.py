@@ -12,10 +12,13 @@ from ha.experiment.simulation import run_scenario
 from ha.experiment.steering import Pause
 from ha.fuzz.paths import Path
 from ha.fuzz.tasks import CaseResult
+from ha.history import StepEvent
 from ha.history.result import Run
 from ha.spec import Checker
 
 WORST: Checker = "durability"
+_NEED_WHOLE_REPAIR: tuple[Checker, ...] = ("repair", "ready")
+"""They may fail after the cluster has refused a step because of a fault."""
 
 
 def follow(
@@ -31,7 +34,7 @@ def follow(
         return _defect(error), None
     if isinstance(pause, Run):
         return _judged(pause), None
-    if kinds := _worst_first(pause.violations):
+    if kinds := _worst_first(kind for kind in pause.violations if kind != "repair"):  # `_judged` decides that
         return CaseResult(verdict="fail", kinds=[*kinds], reason=pause.violations[kinds[0]], digest=pause.digest), pause
     return CaseResult(verdict="pass", digest=pause.digest), pause
 
@@ -49,9 +52,10 @@ def heal(simulator: BranchingSimulator | None, path: Path) -> CaseResult:
 
 def _judged(run: Run) -> CaseResult:
     result = run.result
-    kinds = _worst_first(result.convicted_by)
+    is_refused = any(isinstance(event, StepEvent) and event.outcome == "failed" for event in run.events)
+    kinds = _worst_first(kind for kind in result.convicted_by if not (is_refused and kind in _NEED_WHOLE_REPAIR))
     return CaseResult(
-        verdict=result.verdict,
+        verdict="inconclusive" if is_refused and not kinds else result.verdict,
         kinds=[*kinds],
         reason=result.reason,
         digest=result.trace_digest,

@@ -30,6 +30,7 @@ Placement: TypeAlias = Literal["dedicated", "control-planes", "each-node"]
 ControlPlaneEngine: TypeAlias = Literal["embedded", "kubernetes"]
 RealComponent: TypeAlias = Literal["kube-apiserver", "kube-controller-manager", "kube-scheduler"]
 """The programs of the engine kubernetes."""
+Repairs: TypeAlias = Literal["sometimes", "always", "never"]
 Behaviour: TypeAlias = Literal["upstream", "hardened"]
 NetworkName: TypeAlias = Literal["loopback", "namespaces"]
 CLIENTS = "clients"

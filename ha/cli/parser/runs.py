@@ -21,6 +21,7 @@ from ha.spec.vocabulary import (
     Behaviour,
     Engine,
     MutantName,
+    Repairs,
     WorldName,
 )
 
@@ -133,6 +134,11 @@ def add_fuzz(commands: Commands) -> None:
         "--behaviour",
         choices=get_args(Behaviour),
         help="search only this one (default: the one that the topology sets; else both, or hardened with --mutant)",
+    )
+    parser.add_argument(
+        "--repairs",
+        choices=get_args(Repairs),
+        help="how often a case also changes the members or restores the store (default: sometimes)",
     )
     parser.add_argument(
         "--out", type=Path, metavar="FILE", help="where to write the failure (default: repro-SEED.yaml)"

@@ -1,0 +1,94 @@
+"""Draws the repair of a tree: a correct procedure of an operator, which its faults then interrupt.
+
+The procedure belongs to the root, so all cases of a tree share it. It begins with the first faults. The cluster may
+refuse a step while a fault is active. That ends the case, and is no bug. A step that never ends is one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from ha.fuzz.shapes import pick, unit_s
+from ha.fuzz.targets import all_of
+from ha.spec import Scenario, Step
+from ha.spec.vocabulary import StepName
+from ha.world import Random
+
+MEMBERS_MIN = 3
+_PAUSE = [(3, 0.0), (2, 0.3), (2, 1.0), (1, 3.0)]
+"""Before each step, in units."""
+_BUMP = 1_000_000
+_QUOTA_BYTES = 1 << 20
+
+
+def with_repair(random: Random, base: Scenario, start_s: float) -> Scenario:
+    """Add a procedure that begins after `start_s`."""
+    procedures = _Procedures(random, base)
+    steps = pick(random, procedures.table())()
+    unit, topology, workloads = unit_s(base.topology), base.topology, base.experiment.workloads
+    steps = [replace(step, after_s=round(unit * pick(random, _PAUSE), 6)) for step in steps]
+    steps[0] = replace(steps[0], at_s=round(start_s + unit * random.uniform(0.01, 2), 6))
+    if any(step.step == "fill-store" for step in steps):
+        topology = replace(topology, etcd=replace(topology.etcd, quota_bytes=_QUOTA_BYTES))
+        workloads = workloads[:1]  # the others require that their writes succeed
+    if any(step.step in ("force-new-cluster", "restore-snapshot") and not step.bump_revision for step in steps):
+        workloads = [one for one in workloads if one.type != "watch"]  # they would wait for abandoned revisions
+    return replace(base, topology=topology, experiment=replace(base.experiment, steps=steps, workloads=workloads))
+
+
+def _step(name: StepName, target: str | None = None, **fields: Any) -> Step:  # noqa: ANN401  (those of Step)
+    return Step(step=name, target=None if target is None else all_of(target), **fields)
+
+
+class _Procedures:
+    def __init__(self, random: Random, base: Scenario) -> None:
+        self._random, self._topology = random, base.topology
+        members = base.topology.names(base.topology.etcd_role)
+        self._first, self._second, *_ = random.sample(members, len(members))
+
+    def table(self) -> Sequence[tuple[int, Callable[[], list[Step]]]]:
+        if not self._topology.store_alone:
+            return [(1, self._move_leader), (3, self._replace_on_kubernetes)]
+        changes = [(3, self._grow), (3, self._replace), (2, self._shrink), (1, self._move_leader)]
+        return [*changes, (2, self._force), (2, self._restore), (1, self._fill)]
+
+    def _join(self) -> list[Step]:
+        if self._random.random() < 0.4:
+            return [_step("add-member")]
+        return [_step("add-member", joins_as="learner"), _step("promote-member")]
+
+    def _leave(self) -> Step:
+        return _step("remove-member", self._random.choice(["etcd-leader", self._first]))
+
+    def _grow(self) -> list[Step]:
+        return [*self._join(), self._leave()]
+
+    def _replace(self) -> list[Step]:
+        return [self._leave(), *self._join()]
+
+    def _shrink(self) -> list[Step]:
+        return [_step("remove-member", self._first), _step("remove-member", "etcd-leader"), *self._join()]
+
+    def _move_leader(self) -> list[Step]:
+        return [_step("move-leader", node) for node in (self._first, self._second, self._first)]
+
+    def _force(self) -> list[Step]:
+        return [_step("force-new-cluster", self._first), *self._join()]
+
+    def _restore(self) -> list[Step]:
+        return [
+            _step("save-snapshot"),
+            _step("restore-snapshot", bump_revision=self._random.choice([None, _BUMP, _BUMP])),
+        ]
+
+    def _fill(self) -> list[Step]:
+        names: list[StepName] = ["fill-store", "compact", "defragment", "disarm-alarm"]
+        return [_step(name) for name in names]
+
+    def _replace_on_kubernetes(self) -> list[Step]:
+        if self._topology.etcd.topology == "stacked":
+            return [_step("remove-control-plane", self._first), _step("add-control-plane")]
+        return self._grow()
