@@ -92,6 +92,7 @@ class ActiveRun(msgspec.Struct, kw_only=True):
     """`Steering` may replace it with an experiment that has the same clients."""
     is_steered: bool = False
     """If true, the injector starts without faults, and runs until `Injector.end`."""
+    has_failed_step: bool = False
 
 
 async def execute(
@@ -233,7 +234,8 @@ class _Run:
         async with self._supervisor.world.client("steps", self._running.credentials) as host:
             random = Random(host.random.getrandbits(64))
             runner = StepRunner(self._running, self._topology, host, self._recording.log, random)
-            self._has_failed_step = not await runner.run_procedure(run.experiment, run.injector)
+            is_done = await runner.run_procedure(run.experiment, run.injector)
+            run.has_failed_step = self._has_failed_step = not is_done
         return not self._has_failed_step
 
     async def _inspect(

@@ -120,6 +120,8 @@ class Steering:
 
     def _advance(self, now_s: float) -> None:
         """Pause, begin a branch or end the load, if that is due now."""
+        if self._run.has_failed_step:  # that has ended the load
+            return
         while now_s == self.course.until_s:
             self._pause(now_s)
         load_s = self._run.experiment.duration_s
