@@ -31,6 +31,7 @@ METHODS = {
     "simulation": "The figure includes all components, the observers and the recording.",
     "mutants": "Each search runs `ha fuzz` on one core with one planted bug. [The search](search.md#what-it-finds) "
     "was tuned on these bugs.",
+    "mutations": "Each search runs `ha fuzz` on one core with one [generated bug](search.md#generated-bugs).",
     "bring-up": "The time runs from before the first process to the first acknowledged write of a ready cluster. "
     "A case that ends with *real* runs on the real Kubernetes, etcd and HAProxy, and has no reference.",
     "memory": "The figures are proportional set sizes: processes that share a page each count their share.",
