@@ -21,6 +21,10 @@ TIMED: frozenset[Checker] = frozenset({"crash", "ready", "liveness", "availabili
 A crash is among them: the kubelet restarts a component that misses its liveness probe, and components give up when the
 store does not answer in time.
 """
+OF_REPAIRS: tuple[Checker, ...] = ("repair", "loss")
+"""Their claims must hold also in a run that expects a violation."""
+LIMITS: tuple[Checker, ...] = ("availability", "recovery", "liveness", *OF_REPAIRS)
+"""Checkers of the limits that an experiment sets."""
 
 
 class _Measured(NamedTuple):

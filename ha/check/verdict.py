@@ -25,7 +25,7 @@ from itertools import chain
 from math import inf
 from typing import NamedTuple, get_args
 
-from ha.check.claims import TIMED
+from ha.check.claims import LIMITS, OF_REPAIRS, TIMED
 from ha.check.durability import LostWrite
 from ha.check.linearizability import Linearizability
 from ha.check.repair import ALL_STEPS
@@ -34,9 +34,6 @@ from ha.history import Operation
 from ha.history.result import Claim, FaultRecord, Loss, Verdict
 from ha.spec import Checker, Conviction
 
-_LIMITS = ("availability", "recovery", "liveness", "repair", "loss")
-"""Checkers of the limits that an experiment sets."""
-_OF_REPAIRS = ("repair", "loss")
 _PROMISES = ("linearizability", "durability", "transactions")
 """Checkers of what a user's system promises. The measurement of such a claim is a sentence."""
 
@@ -85,13 +82,13 @@ def decide(
     if conviction is not None:
         is_undecided = conviction.by == "linearizability" and linearizability.verdict is None
         proof = next((reason for checker, reason in found if checker == conviction.by and not is_undecided), None)
-        if proof is not None and all(claim.held for claim in claims if claim.checker in _OF_REPAIRS):
+        if proof is not None and all(claim.held for claim in claims if claim.checker in OF_REPAIRS):
             return Decision("pass", f"As claimed, {conviction.by} found a violation{of_engine}: {proof}", convicted_by)
-    if unexpected := [reason for checker, reason in found if conviction is None or checker in _OF_REPAIRS]:
+    if unexpected := [reason for checker, reason in found if conviction is None or checker in OF_REPAIRS]:
         return Decision("fail", unexpected[0], convicted_by)
     unobserved: list[str] = []
     if expected_down:
-        open_claims = [claim for claim in claims if claim.held is None and claim.checker not in (*TIMED, *_LIMITS)]
+        open_claims = [claim for claim in claims if claim.held is None and claim.checker not in (*TIMED, *LIMITS)]
         unobserved = [*(["durability"] if unverified else []), *(claim.checker for claim in open_claims)]
         claims, unverified = [claim for claim in claims if claim not in open_claims], []
     effective = [] if faults_may_miss else faults
@@ -143,7 +140,7 @@ def _violations(
     broken = [claim for claim in claims if claim.held is False]
     others = f" (and {_count(len(broken) - 1, 'more failed check')})" if broken[1:] else ""
     for claim in broken:
-        what = "Limit broken" if claim.checker in _LIMITS else "Does not hold"
+        what = "Limit broken" if claim.checker in LIMITS else "Does not hold"
         if claim.checker == "monitors":  # a monitor names the invariant itself
             yield claim.checker, f"A monitor reports: {claim.measured}{others}."
         elif claim.expectation == ALL_STEPS:

@@ -12,6 +12,7 @@ from typing import NamedTuple, TypeAlias
 
 from ha.check.availability import FLOOR_S, PAUSE_S
 from ha.check.causes import causes, in_force, measured_operations, step_causes
+from ha.check.claims import LIMITS, OF_REPAIRS
 from ha.check.exits import STOPPED_BY_STEP
 from ha.check.reachability import hit_nodes
 from ha.check.summary import due_s, ended_s, split_by_group
@@ -21,8 +22,6 @@ from ha.report import repair, text
 from ha.report.fault_text import describe
 from ha.spec import Checker
 
-_LIMITS = ("availability", "recovery", "liveness", "repair", "loss")
-"""The checkers of limits on time."""
 _LONG_OUTAGE_S = 1.0
 _SERVED_SHARE = 0.9
 """An operation group counts as available during an outage if this share of its requests succeeds."""
@@ -60,11 +59,14 @@ def finding(run: Run, incidents: _Incidents | None = None) -> str:
     if result.verdict == "inconclusive":
         return result.reason.strip().removesuffix(".")
     step, kind = repair.failed_step(run), "bug" if result.repair is None else "damage"
-    if step is not None and result.verdict == "fail" and not set(result.convicted_by).difference(_LIMITS):
+    if step is not None and result.verdict == "fail" and not set(result.convicted_by).difference(LIMITS):
         return text.capitalized(f"{repair.step_name(step)} {repair.step_outcome(step)}")
     if expected is not None:
-        confirmed = f"{kind.title()} confirmed: {_violation(result, expected)}"
-        return confirmed if result.verdict == "pass" else f"Expected {kind} not found in {text.suspect(result)}"
+        if result.verdict == "pass":
+            return f"{kind.title()} confirmed: {_violation(result, expected)}"
+        if broken := [checker for checker in result.convicted_by if checker in OF_REPAIRS]:
+            return text.capitalized(_violation(result, broken[0]))
+        return f"Expected {kind} not found in {text.suspect(result)}"
     if result.verdict == "fail":
         return text.capitalized(_failure(run))
     incidents = _incidents(run) if incidents is None else incidents
@@ -150,7 +152,7 @@ def reactions(run: Run) -> list[str]:
 def _failure(run: Run) -> str:
     """The gravest failure: safety first, then limits on time."""
     result = run.result
-    safety = [checker for checker in result.convicted_by if checker not in _LIMITS]
+    safety = [checker for checker in result.convicted_by if checker not in LIMITS]
     if "durability" in safety:
         return _violation(result, "durability")
     if safety:
@@ -180,7 +182,7 @@ def _violation(result: Result, checker: Checker) -> str:
         return "linearizability could not be decided" if undecided else "the history is not linearizable"
     if claim is None:
         return f"{checker} check failed"
-    if checker in _LIMITS:
+    if checker in LIMITS:
         return f"{claim.expectation} (measured: {claim.measured})"
     return f"{claim.measured} (expected: {claim.expectation})"
 

@@ -2,7 +2,7 @@
 
 A failed check is a failure. A check that could not be measured is an error, and so is a fault without evidence: a run
 that proves nothing must not look green. Where the experiment expects a violation, that case decides, and failures of
-the others are skipped. So are the checks that need a cluster which stays down as expected.
+the others are skipped, except those of a repair. So are the checks that need a cluster which stays down as expected.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from xml.etree import ElementTree as ET
 
 import msgspec
 
+from ha.check.claims import OF_REPAIRS
 from ha.history import StepEvent
 from ha.history.result import FaultRecord, Result, Run
 from ha.report import repair
@@ -86,9 +87,11 @@ def _cases(result: Result) -> Iterator[_Case]:
     for name, _, held in expected_violation(result):
         yield _Case("claims", name, *_outcome(held, result.reason))
     is_expected = result.expected_conviction or (result.down and result.verdict == "pass")
+    decisive = {claim.expectation for claim in result.claims if claim.checker in OF_REPAIRS}
     for case in _always(result):
         problem = case.failure or case.error
-        yield _Case(case.group, case.name, skipped=problem) if is_expected and problem else case
+        is_skipped = is_expected and problem and case.name not in decisive
+        yield _Case(case.group, case.name, skipped=problem) if is_skipped else case
 
 
 def _always(result: Result) -> Iterator[_Case]:

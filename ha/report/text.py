@@ -290,6 +290,8 @@ def expected_violation(result: Result) -> list[Check]:
         return []
     expectation = f"Expected: {result.expected_conviction} finds a violation of {suspect(result)}"
     held = {"pass": True, "fail": False, "inconclusive": None}[result.verdict]
+    if result.repair is not None and result.expected_conviction in result.convicted_by:
+        held = True  # a step or a limit of the repair may still decide against the run
     return [Check(expectation, "found" if held else "not found", held)]
 
 

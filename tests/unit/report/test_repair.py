@@ -127,3 +127,12 @@ def test_comparison_shows_the_cost_of_a_repair() -> None:
     (line,) = csv.DictReader(io.StringIO(comparison_page.table(found)))
     assert (line["repair_steps"], line["lost_writes"]) == ("4", "214")
     assert complete_rounds(replace(found, interrupted=True)) is None
+
+
+def test_damage_that_was_found_is_not_denied_when_a_limit_of_the_repair_fails() -> None:
+    broken = Claim(checker="loss", expectation="lost writes: at most 9", measured="214", held=False)
+    found = ["abandoned-history", "loss"]
+    run = changed(RUN, verdict="fail", expected_conviction=found[0], convicted_by=found, claims=[broken])
+    assert finding(run) == "Lost writes: at most 9 (measured: 214)"
+    failed = [one for one in ET.fromstring(junit.render(run)).iter("testcase") if one.find("failure") is not None]
+    assert [one.attrib["name"] for one in failed] == [broken.expectation]
