@@ -143,4 +143,4 @@ def down_claims(expected: Sequence[str], down: Sequence[str]) -> Iterator[Claim]
         yield Claim(checker="repair", expectation=expectation, measured=measured, held=held)
     if CLUSTER not in expected:
         held = all(any(matches(name, one) for name in expected) for one in down)
-        yield Claim(checker="ready", expectation="everything else is ready at the end", measured=measured, held=held)
+        yield Claim(checker="repair", expectation="everything else is ready at the end", measured=measured, held=held)

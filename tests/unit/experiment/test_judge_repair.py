@@ -207,3 +207,9 @@ def test_ha_check_reads_the_rollbacks_of_the_run(
     (tmp_path / "events.jsonl").write_bytes(events)
     assert main(["check", str(tmp_path / "history.jsonl"), "--json", "--svg", str(tmp_path / "x.svg")]) == code
     assert len(json.loads(capsys.readouterr().out)["histories"]) == (code != 2)
+
+
+async def test_expected_damage_does_not_excuse_what_else_is_down() -> None:
+    violation, down = Conviction(by="abandoned-history"), ["worker-1/kubelet", "worker-2/kubelet"]
+    assert judged(STALE, is_down=down, down=["kubelet"], violation=violation).result.verdict == "pass"
+    assert judged(STALE, is_down=down, down=["worker-1"], violation=violation).result.verdict == "fail"
