@@ -19,11 +19,12 @@ def tiles(result: Result) -> list[tuple[str, str, str]]:
     steps = ("—", "they did not finish") if found.steps_s is None else (text.seconds(found.steps_s), f"since {since}")
     writes = ("not seen", "") if found.writes_s is None else (text.seconds(found.writes_s), f"after {since}")
     down = "cluster" if "cluster" in result.down else text.plural(len(result.down), "component")
+    is_ready = found.steps_s is not None and all(claim.held for claim in result.claims if claim.checker == "ready")
     return [
         ("Time of the steps", *steps),
         ("Last write outage ends", *(("—", "there was none") if found.writes_s == 0 else writes)),
         ("Discarded writes", *(("none", "no rollback") if found.loss is None else (repair.lost_count(found.loss), ""))),
-        ("Stays down", down if result.down else "nothing", ""),
+        ("Stays down", down if result.down else "nothing" if is_ready else "not known", ""),
     ]
 
 

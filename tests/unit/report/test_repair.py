@@ -12,7 +12,7 @@ from ha.bench.comparison import complete_rounds
 from ha.bench.outages import summarize
 from ha.history.comparison import ComparedRow, ComparisonResult
 from ha.history.result import Claim, Loss, Run
-from ha.report import comparison, comparison_page, comparison_repairs, junit, page, repair, terminal
+from ha.report import comparison, comparison_page, comparison_repairs, junit, page, repair, repair_page, terminal
 from ha.report.finding import finding
 from ha.report.run_lanes import lane_groups
 from ha.spec import Step
@@ -136,3 +136,9 @@ def test_damage_that_was_found_is_not_denied_when_a_limit_of_the_repair_fails() 
     assert finding(run) == "Lost writes: at most 9 (measured: 214)"
     failed = [one for one in ET.fromstring(junit.render(run)).iter("testcase") if one.find("failure") is not None]
     assert [one.attrib["name"] for one in failed] == [broken.expectation]
+
+
+def test_the_page_claims_that_nothing_is_down_only_if_the_cluster_was_ready() -> None:
+    unready = changed(RUN, claims=[Claim(checker="ready", expectation="it is ready", measured="no", held=False)])
+    shown = [repair_page.tiles(run.result)[-1][1] for run in (RUN, BROKEN, unready)]
+    assert shown == ["nothing", "not known", "not known"]
