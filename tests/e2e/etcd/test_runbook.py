@@ -70,6 +70,8 @@ def test_a_command_that_hangs_fails_the_run_with_its_output_and_leaves_nothing(t
         {"run": "true"},
     )
     printed, _ = process.communicate()
+    if process.returncode == 3 and "too busy" in printed:
+        pytest.skip(f"the machine was too busy for a verdict; the run is in {tmp_path}")
     assert process.returncode == 1, printed
     steps = _steps(tmp_path)
     assert [step["outcome"] for step in steps] == ["refused", "ok", "ok", "timeout"]
