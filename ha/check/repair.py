@@ -29,7 +29,8 @@ _READ_ONLY = ("wait", "save-snapshot")
 
 
 def steps_of(events: Iterable[Event]) -> list[StepEvent]:
-    return [event for event in events if isinstance(event, StepEvent)]
+    """Return the steps that have ended, in order."""
+    return sorted((event for event in events if isinstance(event, StepEvent)), key=lambda step: step.index)
 
 
 def steps_as_faults(events: Iterable[Event]) -> list[FaultRecord]:

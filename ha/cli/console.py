@@ -19,9 +19,9 @@ from typing import IO
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 
+from ha.check.repair import steps_of
 from ha.cli.escaping import escape, unescaped
 from ha.history.result import Run
-from ha.report.repair import steps_of
 from ha.report.terminal import details, summary
 
 _MIN_COLUMNS = 80

@@ -16,7 +16,7 @@ from ha.cluster import front
 from ha.cluster.apply import apply_manifests
 from ha.cluster.certificates import issue_certificates
 from ha.cluster.changes import ChangingCluster, ServingMembers
-from ha.cluster.down import find_down
+from ha.cluster.down import PROBE_KEY, find_down
 from ha.cluster.exit_causes import ExitCauses
 from ha.cluster.expiry import Expiry, expiry_time
 from ha.cluster.extra_args import fail_on_exits
@@ -53,7 +53,6 @@ from ha.system.engine import Engine
 from ha.workload import Context, Driver
 from ha.world import Address, Credentials, Evidence, Host, ProcessExit, World
 
-_PROBE_KEY = b"ha-ready"
 _APPLY_TIMEOUT_S = 20.0
 
 
@@ -333,8 +332,8 @@ class Cluster(ChangingCluster):
             return ["no voting etcd member is on"]
         client = EtcdClient(host.net, members, timeout_s=1.0)
         try:
-            await client.put(_PROBE_KEY, b"")
-            await client.delete_range(_PROBE_KEY)
+            await client.put(PROBE_KEY, b"")
+            await client.delete_range(PROBE_KEY)
         except EtcdError as error:
             return [f"the store does not serve: {error}"]
         finally:

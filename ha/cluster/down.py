@@ -21,7 +21,7 @@ from ha.world import Host
 _TIMEOUT_S = 2.0
 _ATTEMPTS = 3
 """Of a write. A client or a load balancer may try a server that is down first."""
-_PROBE_KEY = b"ha-ready"
+PROBE_KEY = b"ha-ready"
 
 
 async def find_down(host: Host, plan: Plan, nodes: set[str]) -> list[str]:
@@ -57,7 +57,7 @@ async def _write(host: Host, plan: Plan, nodes: set[str]) -> list[str]:
     if plan.endpoint is None:
         members = [plan.members[node] for node in plan.voters if node in nodes] or list(plan.members.values())
         async with aclosing(EtcdClient(host.net, members, timeout_s=_TIMEOUT_S)) as store:
-            await store.put(_PROBE_KEY, b"")
+            await store.put(PROBE_KEY, b"")
         return []
     async with aclosing(KubeClient(host.net, plan.endpoint, user_agent="ha-cluster", timeout_s=_TIMEOUT_S)) as client:
         await client.create(CONFIG_MAP, {"metadata": {"generateName": "ha-ready-"}}, "kube-system")

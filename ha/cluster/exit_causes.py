@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from ha import etcd
 from ha.check.exits import FAILED_PROBE, LOST_LEASE, NO_API_SERVER, NO_ETCD, REMOVED
 from ha.world import ProcessExit, World
 
@@ -11,7 +12,6 @@ _LOST_LEASE = re.compile(r"LostLeaseError|FencedError|[Ll]eaderelection lost")
 _NO_API_SERVER = re.compile(r"failed to wait for apiserver being healthy|unable to load configmap based")
 _NO_ETCD = re.compile(r"etcd did not serve at the start|error creating storage factory: context deadline exceeded")
 _FAILED_HOOK = re.compile(r'PostStartHook \\?"[^"]+" failed')
-_REMOVED = re.compile(r"the member has been permanently removed from the cluster")
 _ETCD_ERROR = re.compile(r"etcdserver: |retrying of unary invoker failed")
 
 
@@ -43,7 +43,7 @@ def cause_in(end: ProcessExit, log: str, kubelet_log: str) -> str:
         return FAILED_PROBE
     if end.code is None:
         return ""
-    if end.name == "etcd" and _REMOVED.search(log):
+    if end.name == "etcd" and etcd.REMOVED in log:
         return REMOVED
     if _NO_ETCD.search(log) or (_FAILED_HOOK.search(log) and _ETCD_ERROR.search(log)):
         return NO_ETCD

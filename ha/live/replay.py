@@ -15,6 +15,7 @@ from typing import TypeVar
 
 import msgspec
 
+from ha.check.repair import steps_of
 from ha.history import Event, PhaseEvent
 from ha.history.result import Result, Run, ShownOperation, Unavailability, Window
 from ha.live import view
@@ -28,7 +29,7 @@ from ha.report.markup import Markup, asset, el, footer, fragment, script_safe
 from ha.report.markup import page as document
 from ha.report.membership import added_nodes, ended_s
 from ha.report.observed import events_of
-from ha.report.repair import failed_step, steps_of
+from ha.report.repair import failed_step
 from ha.report.repair_page import step_record
 from ha.report.run_lanes import lane_groups
 from ha.report.text import GROUPS, VERDICTS, capitalized, load_balancer, operations, seconds

@@ -15,6 +15,7 @@ from ha.check.causes import causes, in_force, measured_operations, step_causes
 from ha.check.claims import LIMITS, OF_REPAIRS
 from ha.check.exits import STOPPED_BY_STEP
 from ha.check.reachability import hit_nodes
+from ha.check.repair import steps_of
 from ha.check.summary import due_s, ended_s, split_by_group
 from ha.history import BackendChange, ComponentExit, LeaderClaim, MemberSample, NodeCondition, NodeReady, Operation
 from ha.history.result import DegradedWindow, FaultRecord, Result, Run, Window
@@ -120,7 +121,7 @@ def lost_nodes(run: Run) -> list[str]:
     result = run.result
     since_s = min((fault.injected_s for fault in result.faults), default=inf)
     hit = {node for fault in result.faults for node in hit_nodes(fault, "kubelet", result.nodes)}
-    hit |= {node for step in repair.steps_of(run.events) if step.step in _HALTING_STEPS for node in step.nodes}
+    hit |= {node for step in steps_of(run.events) if step.step in _HALTING_STEPS for node in step.nodes}
     lost_s: dict[str, float] = {}
     for event in run.events:
         if (
@@ -211,7 +212,7 @@ def _cost(run: Run, incidents: _Incidents) -> str:
 def _cost_of_steps(run: Run, incidents: _Incidents) -> str:
     """How long the steps took, what the clients noticed, which writes are gone, and what stays down."""
     result, loss = run.result, repair.loss_of(run.result)
-    refused = [repair.step_name(step) for step in repair.steps_of(run.events) if step.outcome == "refused"]
+    refused = [repair.step_name(step) for step in steps_of(run.events) if step.outcome == "refused"]
     found = [incident for incident, _ in incidents]
     worst = next((one for one in found if one.group == "write"), found[0] if found else None)
     is_measured = any(not one.unobserved for one in result.unavailability.values())

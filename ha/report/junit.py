@@ -14,6 +14,7 @@ from xml.etree import ElementTree as ET
 import msgspec
 
 from ha.check.claims import OF_REPAIRS
+from ha.check.repair import steps_of
 from ha.history import StepEvent
 from ha.history.result import FaultRecord, Result, Run
 from ha.report import repair
@@ -35,7 +36,7 @@ class _Case(msgspec.Struct, frozen=True):
 def render(run: Run) -> bytes:
     """The document, UTF-8."""
     result = run.result
-    cases = [*_cases(result), *map(_step_case, repair.steps_of(run.events))]
+    cases = [*_cases(result), *map(_step_case, steps_of(run.events))]
     totals = {
         "tests": str(len(cases)),
         "failures": str(sum(bool(case.failure) for case in cases)),

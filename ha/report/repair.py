@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from ha.history import Event, StepBegin, StepEvent, StepOutcome
+from ha.check.repair import steps_of
+from ha.history import StepBegin, StepEvent, StepOutcome
 from ha.history.result import Loss, Result, Run
 from ha.report import text
 
@@ -18,11 +19,6 @@ OUTCOMES: dict[StepOutcome, tuple[str, str]] = {
 """A sign and words for each outcome of a step."""
 _COMMAND_LETTERS = 40
 _NAMES_SHOWN = 3
-
-
-def steps_of(events: Iterable[Event]) -> list[StepEvent]:
-    """Return the steps that have ended, in order."""
-    return sorted((event for event in events if isinstance(event, StepEvent)), key=lambda step: step.index)
 
 
 def failed_step(run: Run) -> StepEvent | None:
@@ -100,7 +96,7 @@ def gone(loss: Loss) -> str:
 
 
 def which_writes(result: Result) -> str:
-    """``all after revision 812, acknowledged within 3.20 s, to 14 keys``. Empty if none is known to be lost."""
+    """``those after revision 812: 3.20 s of writes to 14 keys``. Empty if none is known to be lost."""
     loss = loss_of(result)
     if result.repair is None or loss is None or not loss.writes:
         return ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ha.check.repair import steps_of
 from ha.history import StepEvent
 from ha.history.result import Result, Run
 from ha.report import repair, text
@@ -30,7 +31,7 @@ def tiles(result: Result) -> list[tuple[str, str, str]]:
 
 def sections(run: Run) -> Markup:
     """The sections about the steps and what they left behind. Those without content are left out."""
-    steps, span, down = repair.steps_of(run.events), span_of(run), repair.down_components(run.result.down)
+    steps, span, down = steps_of(run.events), span_of(run), repair.down_components(run.result.down)
     return fragment(
         section("Steps", "Times are those of the timeline.", *(step_record(one, span) for one in steps))
         if steps

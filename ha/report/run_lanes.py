@@ -7,6 +7,7 @@ from math import inf
 
 from ha.check.availability import PAUSE_S
 from ha.check.causes import measured_operations
+from ha.check.repair import steps_of
 from ha.check.series import availability_series
 from ha.check.summary import due_s, split_by_group
 from ha.history import Operation, StepBegin, StepEvent
@@ -41,7 +42,7 @@ def lane_groups(run: Run) -> list[LaneGroup]:
     span = span_of(run)
     groups = [
         LaneGroup("Faults", fault_lanes(run.result.faults, span)),
-        LaneGroup("Steps", step_lanes(repair.steps_of(run.events), span)),
+        LaneGroup("Steps", step_lanes(steps_of(run.events), span)),
         LaneGroup("Clients", [*_clients(run, span), *_loss(run.result, span)], folds=False),
         *component_lanes(events_of(run), span, run.result.faults),
     ]

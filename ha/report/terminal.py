@@ -17,6 +17,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.check.causes import in_force, is_crash
+from ha.check.repair import steps_of
 from ha.history import StepEvent
 from ha.history.result import Recovery, Result, Run, Unavailability
 from ha.report import anomalies, repair, sites, text
@@ -105,7 +106,7 @@ def _faults(result: Result) -> list[Text]:
 
 def _step_lines(run: Run, room: int) -> list[Text]:
     """A line for each step, with its time on the timeline. If they do not fit, the last ones."""
-    steps = repair.steps_of(run.events)
+    steps = steps_of(run.events)
     if not steps:
         return []
     span, hidden = span_of(run), len(steps) - room + 1 if len(steps) > room else 0

@@ -17,6 +17,7 @@ from ha.cluster.steps.operator import (
     change_members,
     current_members,
     describe,
+    may_run,
     newest_revision,
     retry_later,
     running_voters,
@@ -242,7 +243,7 @@ async def change_binary(cluster: Cluster, call: StepCall) -> Evidence:
             raise StepFailedError(str(error)) from error
     for node in call.nodes:
         await _member_id(cluster, call, node)
-        if not cluster.is_on(node) or cluster.is_held(node, "etcd"):
+        if not may_run(cluster, node):
             raise StepFailedError(f"the member on {node} does not run")
     before = {node: await wait_member(cluster, call, node) for node in call.nodes}
     evidence: dict[str, object] = {}

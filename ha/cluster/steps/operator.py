@@ -60,16 +60,25 @@ async def retry_later(call: StepCall, what: str, error: EtcdError) -> None:
     await trio.sleep(_RETRY_S)
 
 
+def member_address(cluster: Cluster, node: str) -> Address:
+    return Address(cluster.plan.addresses[node], ETCD_CLIENT)
+
+
+def may_run(cluster: Cluster, node: str) -> bool:
+    """Report whether nothing keeps the member on a node down."""
+    return cluster.is_on(node) and not cluster.is_held(node, "etcd")
+
+
 def store_client(cluster: Cluster, call: StepCall, nodes: Collection[str]) -> EtcdClient:
     """Return a client of the members on these nodes. It waits as long as a member waits for consensus."""
     timings = cluster.plan.topology.timings
-    addresses = [Address(cluster.plan.addresses[node], ETCD_CLIENT) for node in nodes]
+    addresses = [member_address(cluster, node) for node in nodes]
     return EtcdClient(call.host.net, addresses, timeout_s=timings.store_request_timeout + 4 * timings.etcd_election)
 
 
 async def status_of(cluster: Cluster, call: StepCall, node: str) -> StatusResponse | None:
     """Query the status of the member on a node. None: it did not respond."""
-    address = Address(cluster.plan.addresses[node], ETCD_CLIENT)
+    address = member_address(cluster, node)
     async with aclosing(EtcdClient(call.host.net, [address], timeout_s=QUERY_TIMEOUT_S)) as client:
         try:
             return await client.status(address)
@@ -79,7 +88,7 @@ async def status_of(cluster: Cluster, call: StepCall, node: str) -> StatusRespon
 
 def running_voters(cluster: Cluster) -> list[str]:
     """Return the voters that nothing keeps from running. Raises StepFailedError if there is none."""
-    found = [node for node in cluster.plan.voters if cluster.is_on(node) and not cluster.is_held(node, "etcd")]
+    found = [node for node in cluster.plan.voters if may_run(cluster, node)]
     if not found:
         raise StepFailedError("no voting member runs")
     return found

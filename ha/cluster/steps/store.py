@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, TypeAlias
 import msgspec
 
 from ha.cluster.membership import with_members, with_settings
-from ha.cluster.ports import ETCD_CLIENT, ETCD_PEER
-from ha.cluster.steps.operator import running_voters, wait_member
+from ha.cluster.ports import ETCD_PEER
+from ha.cluster.steps.operator import may_run, member_address, running_voters, wait_member
 from ha.etcd.api import Alarm, Member
 from ha.etcd.backup import Backup, decode_backup, encode_backup
 from ha.etcd.bolt import DamagedDatabaseError
@@ -26,7 +26,7 @@ from ha.etcd.errors import NO_SPACE, CompactedError, EtcdError
 from ha.history import Rollback
 from ha.spec.steps import FILL_BYTES_MAX
 from ha.system import StepCall, StepFailedError
-from ha.world import Address, Evidence, url
+from ha.world import Evidence, url
 
 if TYPE_CHECKING:
     from ha.cluster.cluster import Cluster
@@ -49,17 +49,13 @@ class SavedSnapshot(msgspec.Struct, frozen=True):
     saved_s: float
 
 
-def _address(cluster: Cluster, node: str) -> Address:
-    return Address(cluster.plan.addresses[node], ETCD_CLIENT)
-
-
 @asynccontextmanager
 async def _client(
     cluster: Cluster, call: StepCall, nodes: Sequence[str], timeout_s: float = _REQUEST_S
 ) -> AsyncIterator[EtcdClient]:
     """Yield a client of some members. An error of theirs fails the step."""
     call.waiting(f"no response from the etcd member on {' or '.join(nodes)}")
-    addresses = [_address(cluster, node) for node in nodes]
+    addresses = [member_address(cluster, node) for node in nodes]
     async with aclosing(EtcdClient(call.host.net, addresses, timeout_s=timeout_s)) as client:
         try:
             yield client
@@ -73,7 +69,7 @@ async def _client(
 async def save_snapshot(cluster: Cluster, call: StepCall) -> Evidence:
     (node,) = call.nodes
     async with _client(cluster, call, [node], _TRANSFER_S) as client:
-        data = await client.snapshot(_address(cluster, node))
+        data = await client.snapshot(member_address(cluster, node))
     try:
         revision = decode_backup(data).revision
     except DamagedDatabaseError as error:
@@ -93,7 +89,7 @@ async def restore_snapshot(cluster: Cluster, call: StepCall) -> Evidence:
     members = {node: Member(member_id(peer_url, token), node, [peer_url]) for node, peer_url in urls.items()}
     first_revision = backup.revision + (call.step.bump_revision or 0)
     async with cluster.members_lock:
-        others = [node for node in plan.voters if node not in members and _may_run(cluster, node)]
+        others = [node for node in plan.voters if node not in members and may_run(cluster, node)]
         is_split = len(others) > len(plan.voters) / 2
         async with cluster.stopped(call.nodes, "etcd"):
             stopped_s = call.log.now_s()
@@ -116,10 +112,6 @@ async def restore_snapshot(cluster: Cluster, call: StepCall) -> Evidence:
         restored = await _wait_restored(cluster, call, members, first_revision)
     old = {"old cluster": {"members": others}} if others else {}
     return {"snapshot": {"revision": backup.revision}, "new cluster": restored, **old}
-
-
-def _may_run(cluster: Cluster, node: str) -> bool:
-    return cluster.is_on(node) and not cluster.is_held(node, "etcd")
 
 
 async def _replace_data(
@@ -153,7 +145,7 @@ async def _wait_restored(cluster: Cluster, call: StepCall, members: Mapping[str,
 
     Members that a ``stop`` step or a fault keeps down are left out. Without a quorum there is nothing to wait for.
     """
-    running = [node for node in members if _may_run(cluster, node)]
+    running = [node for node in members if may_run(cluster, node)]
     if len(running) <= len(members) / 2:
         return {"members": list(members), "kept down": sorted(members.keys() - running)}
     for node in running:
@@ -203,7 +195,7 @@ async def compact(cluster: Cluster, call: StepCall) -> Evidence:
 async def defragment(cluster: Cluster, call: StepCall) -> Evidence:
     evidence: dict[str, object] = {}
     for node in call.nodes:
-        address = _address(cluster, node)
+        address = member_address(cluster, node)
         async with _client(cluster, call, [node], _TRANSFER_S) as client:
             before = await client.status(address)
             await client.defragment(address)
