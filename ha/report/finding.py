@@ -59,21 +59,26 @@ def finding(run: Run, incidents: _Incidents | None = None) -> str:
     expected = result.expected_conviction
     if result.verdict == "inconclusive":
         return result.reason.strip().removesuffix(".")
-    step, kind = repair.failed_step(run), "bug" if result.repair is None else "damage"
+    step = repair.failed_step(run)
     if step is not None and result.verdict == "fail" and not set(result.convicted_by).difference(LIMITS):
         return text.capitalized(f"{repair.step_name(step)} {repair.step_outcome(step)}")
     if expected is not None:
-        if result.verdict == "pass":
-            return f"{kind.title()} confirmed: {_violation(result, expected)}"
-        if broken := [checker for checker in result.convicted_by if checker in OF_REPAIRS]:
-            return text.capitalized(_violation(result, broken[0]))
-        return f"Expected {kind} not found in {text.suspect(result)}"
+        return _of_expected_violation(result, expected)
     if result.verdict == "fail":
         return text.capitalized(_failure(run))
     incidents = _incidents(run) if incidents is None else incidents
     if result.repair is not None:
         return text.capitalized(_cost_of_steps(run, incidents))
     return "; ".join(filter(None, (text.capitalized(_cost(run, incidents)), repair.stays_down(result))))
+
+
+def _of_expected_violation(result: Result, expected: Checker) -> str:
+    kind = "bug" if result.repair is None else "damage"
+    if result.verdict == "pass":
+        return f"{kind.title()} confirmed: {_violation(result, expected)}"
+    if broken := [checker for checker in result.convicted_by if checker in OF_REPAIRS]:
+        return text.capitalized(_violation(result, broken[0]))
+    return f"Expected {kind} not found in {text.suspect(result)}"
 
 
 def partial_outage(run: Run) -> list[str]:
