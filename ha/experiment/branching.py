@@ -139,7 +139,8 @@ def _prefix(scenario: Scenario, seed: int, at_s: float) -> bytes:
     begun = [stage for stage in stages(scenario) if stage.at_s < at_s]
     times_s = [fault.occurrences_s(experiment.duration_s) for stage in begun for fault in stage.faults]
     is_steered = bool(begun and scenario.branches)
-    settings = (experiment.workloads, experiment.observe_s, experiment.internals, experiment.steps)
+    at_boot = (experiment.etcd, experiment.certificates)
+    settings = (experiment.workloads, experiment.observe_s, experiment.internals, experiment.steps, at_boot)
     return msgspec.json.encode((seed, scenario.mutant, scenario.topology, settings, is_steered, begun, times_s))
 
 
