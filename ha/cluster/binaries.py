@@ -47,7 +47,7 @@ def _find(topology: Topology, step: Step, field: str, name: str) -> ExternalProg
             return previous(known, find_binary(topology, step))
         if _VERSION.fullmatch(name):
             return find_program("etcd", version=name)
-        return find_program("etcd", str(Path(step.here, name).absolute()))
+        return find_program("etcd", str(Path(step.here or ".", name).absolute()))
     except ExternalProgramError as error:
         versions = sorted({one.version for one in installed_programs("etcd")}, key=version_numbers)
         allowed = f"a path, newest, previous, {', '.join(versions)}, or a version after `ha install etcd=VERSION`"

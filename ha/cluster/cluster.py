@@ -193,7 +193,9 @@ class Cluster(ChangingCluster):
 
     async def run_observer(self, observer: Observer, host: Host, log: EventLog) -> None:
         """Run an observer until cancelled. It follows the plan, and records the changes of the members."""
-        members = [partial(self.follow_members, host, log.event, log.now_s)] if self.plan.is_changeable else []
+        members: list[Callable[[], Awaitable[object]]] = []
+        if self.plan.is_changeable:
+            members.append(partial(self.follow_members, host, log.event, log.now_s))
         if self.plan.topology.has_virtual_ip:
             members.append(partial(front.observe, self.world, lambda: self.plan, log.event, log.now_s, observer.pause))
         with self.following(lambda: observer.follow(self.plan)):

@@ -167,9 +167,8 @@ class EtcdMachine:
         """Return the current state as parts of msgpack. Equal states and database sizes produce equal bytes."""
         store = self.store.snapshot()
         ttls_s = sorted(self.leases.ttls_s.items())
-        sizes = (len(store.base), len(store.log))
-        others = (ttls_s, self.lessor_term, self.alarms, self.space.size_bytes)
-        head = _Head(_SNAPSHOT_VERSION, store.revision, store.compact_revision, *sizes, *others)
+        of_store = (store.revision, store.compact_revision, len(store.base), len(store.log))
+        head = _Head(_SNAPSHOT_VERSION, *of_store, ttls_s, self.lessor_term, self.alarms, self.space.size_bytes)
         return chain([msgspec.msgpack.encode(head)], _encode_rows(chain(store.base, store.log)))
 
     def restore(self, parts: Iterator[bytes]) -> None:

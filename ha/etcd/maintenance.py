@@ -7,6 +7,7 @@ in the meantime. Only the real etcd can show that cost.
 from __future__ import annotations
 
 from base64 import b64encode
+from collections.abc import Awaitable, Callable
 from hashlib import sha256
 
 import orjson
@@ -27,7 +28,7 @@ _BLOB_BYTES = 64 << 10
 class Maintenance:
     def __init__(self, disk: Disk, service: EtcdService, encoder: Encoder) -> None:
         self._disk, self._service, self._encoder = disk, service, encoder
-        self.routes = {
+        self.routes: dict[str, Callable[[Request], Awaitable[Response | StreamingResponse]]] = {
             "/v3/maintenance/alarm": self._alarm,
             "/v3/maintenance/defragment": self._defragment,
             "/v3/maintenance/snapshot": self._snapshot,

@@ -10,11 +10,11 @@ import trio
 
 from ha.etcd import member, service, txn
 from ha.etcd.api import Compare, Done, GrpcStatus, KeyValue, RangeRequest, RangeResult
+from ha.etcd.cluster_api import ClusterApi
 from ha.etcd.errors import LEASE_NOT_FOUND, NO_LEADER
 from ha.etcd.gateway import Gateway, Timing
 from ha.etcd.lessor import Lessor
 from ha.etcd.machine import EtcdMachine, Leases
-from ha.etcd.member import Config
 from ha.etcd.mvcc import Snapshot, Store
 from ha.etcd.service import EtcdService
 from ha.etcd.watch import WatchHub
@@ -111,14 +111,12 @@ def _lease_not_extended() -> Sequence[Patch]:
 
 @mutant("lease-by-wall-clock", "etcd", "leases also expire by the wall clock, which may jump forward")
 def _lease_by_wall_clock() -> Sequence[Patch]:
-    original = member._gateway
-
-    def gateway(host: Host, config: Config, service: EtcdService, hub: WatchHub, timing: Timing) -> Gateway:
+    def gateway(host: Host, service: EtcdService, hub: WatchHub, cluster: ClusterApi, timing: Timing) -> Gateway:
         ahead_s = host.wall_clock() - trio.current_time()
         service.lessor._clock = lambda: max(host.wall_clock() - ahead_s, trio.current_time())
-        return original(host, config, service, hub, timing)
+        return Gateway(host, service, hub, cluster, timing)
 
-    return [(member, "_gateway", gateway)]
+    return [(member, "Gateway", gateway)]
 
 
 @mutant(

@@ -128,7 +128,7 @@ class LinkState:
 class Route:
     """Both links between this node and another, and the connections that this process disturbs on them."""
 
-    def __init__(self, there: LinkState, back: LinkState, spawn: Callable[..., None]) -> None:
+    def __init__(self, there: LinkState, back: LinkState, spawn: Callable[..., object]) -> None:
         self.there, self.back, self.spawn = there, back, spawn
         self.streams: dict[RoutedStream, None] = {}
         self._changed = trio.Event()
@@ -189,7 +189,7 @@ class Routes:
         *,
         shared: SharedMemory,
         random: Random,
-        spawn: Callable[..., None],
+        spawn: Callable[..., object],
     ) -> None:
         """`nodes` maps all names to addresses, `subnets` to CIDR blocks. `spawn` starts a background task."""
         self._node, self._shared, self._random, self._spawn = node, shared, random, spawn

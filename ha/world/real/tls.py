@@ -25,7 +25,7 @@ from contextlib import suppress
 from functools import lru_cache
 from math import inf
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeAlias
 
 import trio
 
@@ -39,6 +39,7 @@ _X509_V_FLAG_NO_CHECK_TIME = 0x200000
 _RECORD_BYTES = 16 * 1024
 _CHUNK_BYTES = 64 * 1024
 """How much is encrypted at once. The buffers of OpenSSL never shrink."""
+_Transport: TypeAlias = "SocketStream | RoutedStream | VirtualStream"
 _HANDSHAKE_S = 10.0
 """As in Go's HTTP client."""
 _SESSION_WAIT_S = 0.25
@@ -85,7 +86,7 @@ class TlsStream(trio.abc.HalfCloseableStream):
 
     def __init__(
         self,
-        transport: SocketStream | RoutedStream | VirtualStream,
+        transport: _Transport,
         context: ssl.SSLContext,
         wall_clock: Callable[[], float],
         server: str | None = None,
@@ -218,7 +219,7 @@ class TlsClient:
         """Forget the session with a server that has stopped."""
         self._sessions.pop(server, None)
 
-    async def connect(self, transport: SocketStream | RoutedStream | VirtualStream, server: Address) -> TlsStream:
+    async def connect(self, transport: _Transport, server: Address) -> TlsStream:
         """Raises OSError. Closes the transport on any failure."""
         try:
             await self._wait_session(server)
@@ -231,7 +232,7 @@ class TlsClient:
             raise
         return await self._create_session(transport, server)
 
-    async def _create_session(self, transport: SocketStream | RoutedStream, server: Address) -> TlsStream:
+    async def _create_session(self, transport: _Transport, server: Address) -> TlsStream:
         """Make a full handshake, which continues if the caller is cancelled.
 
         Otherwise a caller with a short timeout would never get a session on a busy machine, and each of its attempts
@@ -275,7 +276,7 @@ class TlsClient:
             with trio.move_on_at(deadline):
                 await ended.wait()
 
-    async def _handshake(self, transport: SocketStream | RoutedStream, server: Address) -> TlsStream:
+    async def _handshake(self, transport: _Transport, server: Address) -> TlsStream:
         stream = TlsStream(transport, self._context, self._wall_clock, server.ip, self._sessions.get(server))
         try:
             await stream.handshake()
@@ -292,7 +293,8 @@ def warm_up(directory: Path) -> None:
     OpenSSL builds 2 MiB of tables on first use. If the zygote does that, all processes share them. They also inherit
     the key, so it comes from a separate authority that no component trusts.
     """
-    credentials = Credentials(*(str(directory / file) for file in ("ca.crt", f"{WARM_UP}.crt", f"{WARM_UP}.key")))
+    authority, certificate, key = (str(directory / file) for file in ("ca.crt", f"{WARM_UP}.crt", f"{WARM_UP}.key"))
+    credentials = Credentials(authority, certificate, key)
     there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
     client = _client_context(credentials).wrap_bio(back, there, server_hostname=WARM_UP)
     server = server_context(credentials, allow_anonymous=False).wrap_bio(there, back, server_side=True)
