@@ -24,6 +24,7 @@ from ha.cluster.final import Inspection
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
+from ha.cluster.ports import ETCD_CLIENT
 from ha.cluster.shell import Shell
 from ha.cluster.steps import STEPS
 from ha.cluster.steps.store import RestoreTool, SavedSnapshot
@@ -77,6 +78,10 @@ class _Clients:
             is_learner = node in plan.learners
             if node in nodes and (problem := await _member_problem(self._client(address), is_learner=is_learner)):
                 unready.append(f"the etcd member on {node} {problem}")
+        for node in [node for node in plan.member_settings if node in nodes and node not in plan.members]:
+            address = Address(plan.addresses[node], ETCD_CLIENT)  # a restore left it out, and it runs again
+            if not await _member_problem(self._client(address), is_learner=False):
+                unready.append(f"etcd on {node} still serves the old cluster")
         for node, address in plan.api_servers.items():
             if node in nodes and not await is_api_server_ready(self._client(address), timeout_s=1.0):
                 unready.append(f"kube-apiserver on {node} is not ready")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import aclosing
+from itertools import cycle, islice
 
 from ha.cluster.plan import Plan
 from ha.cluster.view import is_api_server_ready, member_status
@@ -16,7 +17,7 @@ from ha.kube.errors import ApiError
 from ha.kube.kinds import CONFIG_MAP, NODE
 from ha.kube.meta import name_of
 from ha.spec.expect import CLUSTER
-from ha.world import Host
+from ha.world import Address, Host
 
 _TIMEOUT_S = 2.0
 _ATTEMPTS = 3
@@ -42,9 +43,10 @@ async def find_down(host: Host, plan: Plan, nodes: set[str]) -> list[str]:
     parts = [(node, "etcd") for node in plan.members if node in nodes]
     parts += [(node, "kube-apiserver") for node in plan.api_servers if node in nodes]
     down = ["/".join(part) for part, is_up in zip(parts, await gather(probe, parts), strict=True) if not is_up]
-    for _ in range(_ATTEMPTS):
+    led = [node for node in plan.voters if node in nodes and f"{node}/etcd" not in down] or list(plan.members)
+    for member in islice(cycle(led), max(_ATTEMPTS, len(led))):
         try:
-            unready = await _write(host, plan, nodes)
+            unready = await _write(host, plan, nodes, plan.members[member])
         except (ApiError, EtcdError, HttpError) as error:
             host.log("the cluster accepts no write", error=str(error))
         else:
@@ -52,11 +54,14 @@ async def find_down(host: Host, plan: Plan, nodes: set[str]) -> list[str]:
     return sorted([*down, CLUSTER])
 
 
-async def _write(host: Host, plan: Plan, nodes: set[str]) -> list[str]:
-    """Write as a client does, and return the Nodes that are not Ready. Raises the errors of the client."""
+async def _write(host: Host, plan: Plan, nodes: set[str], member: Address) -> list[str]:
+    """Write as a client does, and return the Nodes that are not Ready. Raises the errors of the client.
+
+    Without an API, it writes to `member` alone. A client of all members would not get past one that is cut off: the
+    write times out there, and cannot be repeated.
+    """
     if plan.endpoint is None:
-        members = [plan.members[node] for node in plan.voters if node in nodes] or list(plan.members.values())
-        async with aclosing(EtcdClient(host.net, members, timeout_s=_TIMEOUT_S)) as store:
+        async with aclosing(EtcdClient(host.net, [member], timeout_s=_TIMEOUT_S)) as store:
             await store.put(PROBE_KEY, b"")
         return []
     async with aclosing(KubeClient(host.net, plan.endpoint, user_agent="ha-cluster", timeout_s=_TIMEOUT_S)) as client:

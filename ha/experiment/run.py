@@ -168,9 +168,7 @@ class _Run:
                 load_s = record.now_s() - start_s
                 record.phase("recovery")
                 not_recovered = await self._recover(host)
-                down, final_reads = list[str](), list[Operation]()
-                with trio.move_on_after(_AFTER_FAILED_STEP_S) if self._has_failed_step else nullcontext():
-                    down, final_reads = await self._inspect(host, load, is_recovered=not_recovered is None)
+                down, final_reads = await self._inspect(host, load, is_recovered=not_recovered is None)
         record.phase("down")
         return Observed(
             nodes=self._supervisor.records(),
@@ -245,15 +243,16 @@ class _Run:
         ready.
         """
         running, experiment = self._running, self._experiment
-        if is_recovered:
-            final_reads = await load.read_back()
-            await running.inspect(host, self._recording.log, experiment, final_reads)
-            return [], final_reads
-        if not isinstance(running, Diagnosable):
-            return [], []
-        down = await running.find_down(host)
-        is_readable = CLUSTER not in down and bool(experiment.steps or experiment.expect.down)
-        return down, await load.read_back() if is_readable else []
+        down, final_reads = list[str](), list[Operation]()
+        with trio.move_on_after(_AFTER_FAILED_STEP_S) if self._has_failed_step else nullcontext():
+            if is_recovered:
+                final_reads = await load.read_back()
+                await running.inspect(host, self._recording.log, experiment, final_reads)
+            elif isinstance(running, Diagnosable):
+                down = await running.find_down(host)
+                if CLUSTER not in down and (experiment.steps or experiment.expect.down):
+                    final_reads = await load.read_back()
+        return down, final_reads
 
     async def _recover(self, host: Host) -> str | None:
         """Wait until the cluster is ready again. Returns what is missing if it is not."""

@@ -1,7 +1,7 @@
 """What the steps for members and nodes share: requests with retries, and waiting for their effects.
 
 An operator repeats a command that etcd refuses only for the moment. So do these steps, until their timeout. A refusal
-that the step expects ends it at once.
+that the step expects ends it at once. A request with an unknown outcome was not refused: it may still take effect.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ async def retry_later(call: StepCall, what: str, error: EtcdError) -> None:
     """Pause before a request is repeated. Raises StepFailedError if that is pointless, or the refusal is expected."""
     text = f"{what}: {error}"
     is_transient = not error.definite or isinstance(error, EtcdUnavailableError) or str(error) in _TRANSIENT
-    if not is_transient or (call.step.refused is not None and call.step.refused in text):
+    if not is_transient or (error.definite and call.step.refused is not None and call.step.refused in text):
         raise StepFailedError(text) from error
     call.waiting(text)
     await trio.sleep(_RETRY_S)

@@ -2,7 +2,8 @@
 
 A restore founds a new cluster whose members are exactly its target, with a new token and so with new ids. Members
 outside the target keep the old cluster. If they are still a quorum, both clusters accept writes. Then no history was
-abandoned, the step emits no `Rollback`, and the checkers report what clients see of the two stores.
+abandoned, the step emits no `Rollback`, and the checkers report what clients see of the two stores. If
+they become a quorum again later, the cluster is not ready.
 """
 
 from __future__ import annotations

@@ -101,3 +101,23 @@ def test_a_control_plane_that_was_reset_joins_again(tmp_path: Path) -> None:
     assert _members(run)[-3:] == ["1", "1+2", "12"]
     backends = [one.evidence["backends"] for one in run.events if isinstance(one, StepEvent)]
     assert backends == [["control-plane-1"], ["control-plane-1", "control-plane-2"]]
+
+
+def test_a_cluster_with_a_member_that_is_cut_off_is_not_down(tmp_path: Path) -> None:
+    fault = "{fault: partition, target: etcd-1, from: etcd, at: 200ms, for: forever}"
+    result = _run(tmp_path, ["wait, at: 1s, timeout: 100ms"], fault).result
+    assert (result.verdict, result.down) == ("fail", ["etcd-1/etcd"])
+
+
+def test_a_restore_is_not_ready_while_the_members_that_it_left_out_are_a_quorum(tmp_path: Path) -> None:
+    faults = ", ".join(f"{{fault: kill, target: etcd-{number}, at: 400ms, for: 500ms}}" for number in (2, 3))
+    steps = ["save-snapshot, at: 200ms", "restore-snapshot, target: etcd-1, at: 500ms", "wait, at: 2s, timeout: 300ms"]
+    result = _run(tmp_path, steps, faults).result
+    assert result.verdict == "fail"
+    assert "etcd on etcd-2 still serves the old cluster" in result.reason
+
+
+def test_a_request_with_an_unknown_outcome_is_not_a_refusal(tmp_path: Path) -> None:
+    step = "remove-member, target: etcd-leader, at: 1s, refused: removing, timeout: 2500ms"
+    run = _run(tmp_path, [step], "{fault: pause, target: etcd-followers, at: 990ms, for: forever}")
+    assert [one.outcome for one in run.events if isinstance(one, StepEvent)] == ["timeout"]
