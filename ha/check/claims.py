@@ -60,16 +60,21 @@ def evaluate(
     return claims
 
 
-def evaluate_repair(expect: Expect, repair: Repair | None, span_possible_s: float) -> Iterator[Claim]:
-    """Yield one claim for each limit of the repair and of its loss. `span_possible_s`: with the uncertain writes."""
+def evaluate_repair(
+    expect: Expect, repair: Repair | None, span_possible_s: float, writes_possible_s: float
+) -> Iterator[Claim]:
+    """Yield one claim for each limit of the repair and of its loss.
+
+    `span_possible_s`: with the uncertain writes. `writes_possible_s`: with the times in which no write was due.
+    """
     if expect.repair is not None:
         limits = (
-            ("until the last step", expect.repair.steps, repair.steps_s if repair else None),
-            ("until writes succeed", expect.repair.writes, repair.writes_s if repair else None),
+            ("until the last step", expect.repair.steps, repair.steps_s if repair else None, 0.0),
+            ("until writes succeed", expect.repair.writes, repair.writes_s if repair else None, writes_possible_s),
         )
-        for what, bound, taken_s in limits:
+        for what, bound, taken_s, possible_s in limits:
             if bound is not None:
-                measured = None if taken_s is None else _Measured(taken_s, taken_s, f"{taken_s:.3f} s")
+                measured = None if taken_s is None else _Measured(taken_s, max(taken_s, possible_s), f"{taken_s:.3f} s")
                 yield _compare("repair", f"repair, {what}", bound, measured)
     if expect.lost is None:
         return

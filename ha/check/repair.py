@@ -1,7 +1,7 @@
 """A repair: how long its steps took, what it lost, and what stays down.
 
-It begins with the first permanent fault, or with the first step that changes the cluster. Writes are back at the end of
-the last outage that began before the last step had ended.
+It begins with the first permanent fault, or with the first step that changes the cluster. A fault after the last step
+is no part of it. Writes are back at the end of the last outage that began before the last step had ended.
 
 The *loss* is every acknowledged write that the last epoch does not inherit (`ha.check.epochs`). It is no violation, and
 has no limit unless the experiment sets one: the operator chose the snapshot. Every other lost write is a violation.
@@ -67,8 +67,8 @@ def measure(
     if not steps:
         return None
     changing_s = (step.at_s for step in steps if step.step not in _READ_ONLY)
-    start_s = min([*permanent_s, *changing_s], default=steps[0].at_s)
-    end_s = max(start_s, steps[-1].at_s + steps[-1].took_s)
+    end_s = steps[-1].at_s + steps[-1].took_s
+    start_s = min([*(at_s for at_s in permanent_s if at_s < end_s), *changing_s], default=steps[0].at_s)
     writes_s = None
     if writes is not None:
         outages = [one for one in writes.windows if one.end_s > start_s and one.start_s <= end_s + PAUSE_S]
@@ -81,6 +81,14 @@ def measure(
         rollbacks=[epoch.start for epoch in epochs if epoch.start is not None],
         loss=loss(epochs, is_verified=is_verified) if epochs[1:] else None,
     )
+
+
+def writes_possible_s(repair: Repair | None, writes: Unavailability | None) -> float:
+    """Return until when an outage may have lasted that nobody saw, because no write was due. Like `writes_s`."""
+    if repair is None or writes is None:
+        return 0.0
+    end_s = inf if repair.steps_s is None else repair.start_s + repair.steps_s
+    return max([0.0, *(one.end_s - repair.start_s for one in writes.unobserved if one.start_s <= end_s)])
 
 
 def loss(epochs: Sequence[Epoch], *, is_verified: bool) -> Loss:
@@ -135,13 +143,17 @@ def matches(expected: str, down: str) -> bool:
     return expected in (down, *down.split("/"))
 
 
-def down_claims(expected: Sequence[str], down: Sequence[str]) -> Iterator[Claim]:
-    """Yield the claims of an experiment that expects that something stays down."""
-    measured = f"down: {', '.join(down) or 'nothing'}"
+def down_claims(expected: Sequence[str], down: Sequence[str], off: Sequence[str]) -> Iterator[Claim]:
+    """Yield the claims of an experiment that expects that something stays down.
+
+    A node that is `off` counts only for an entry that names it: its loss says nothing about a component elsewhere.
+    """
+    measured = f"{', '.join(down)} {'are' if down[1:] else 'is'} down" if down else "everything that is on works"
     for name in expected:
-        held = any(matches(name, one) for one in down)
-        expectation = f"{'the cluster' if name == CLUSTER else name} stays down"
-        yield Claim(checker="repair", expectation=expectation, measured=measured, held=held)
+        is_off = name.partition("/")[0] in off
+        held = is_off or any(matches(name, one) for one in down)
+        expectation = f"expected to stay down: {'the cluster' if name == CLUSTER else name}"
+        yield Claim(checker="repair", expectation=expectation, measured="it is off" if is_off else measured, held=held)
     if CLUSTER not in expected:
         held = all(any(matches(name, one) for name in expected) for one in down)
         yield Claim(checker="repair", expectation="everything else is ready at the end", measured=measured, held=held)

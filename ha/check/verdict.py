@@ -15,7 +15,7 @@ checkers do not matter. The same holds for a wrong procedure, but its steps, its
 as expected.
 
 If an experiment expects that something stays down, the invariants that need it are *not observed*. The run can pass,
-and its reason names them.
+and its reason names them. But a cluster that still serves must be read back.
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ from ha.check.summary import group_of
 from ha.history import Operation
 from ha.history.result import Claim, FaultRecord, Loss, Verdict
 from ha.spec import Checker, Conviction
+from ha.spec.expect import CLUSTER
 
 _PROMISES = ("linearizability", "durability", "transactions")
 """Checkers of what a user's system promises. The measurement of such a claim is a sentence."""
@@ -90,7 +91,8 @@ def decide(
     if expected_down:
         open_claims = [claim for claim in claims if claim.held is None and claim.checker not in (*TIMED, *LIMITS)]
         unobserved = [*(["durability"] if unverified else []), *(claim.checker for claim in open_claims)]
-        claims, unverified = [claim for claim in claims if claim not in open_claims], []
+        claims = [claim for claim in claims if claim not in open_claims]
+        unverified = [] if CLUSTER in expected_down else unverified
     effective = [] if faults_may_miss else faults
     missed = () if faults_may_miss else _missed(faults, faults_planned)
     inconclusive_reason = next(

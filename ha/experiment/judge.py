@@ -181,7 +181,8 @@ def _repair(run: RecordedRun, observed: Observed, writes: Unavailability | None)
         and not data.unverified_keys(run.epochs, run.final_reads),
     )
     span_s = repair.span_possible_s(run.epochs, repaired.loss) if repaired and repaired.loss else 0.0
-    return repaired, list(claims.evaluate_repair(experiment.expect, repaired, span_s))
+    writes_s = repair.writes_possible_s(repaired, writes)
+    return repaired, list(claims.evaluate_repair(experiment.expect, repaired, span_s, writes_s))
 
 
 def _down(run: RecordedRun, observed: Observed) -> list[str]:
@@ -442,7 +443,7 @@ def _steps(run: RecordedRun) -> list[Claim]:
 def _recovered(run: RecordedRun, observed: Observed) -> Iterator[Claim]:
     experiment = run.scenario.experiment
     if experiment.expect.down:
-        yield from repair.down_claims(experiment.expect.down, observed.down)
+        yield from repair.down_claims(experiment.expect.down, observed.down, observed.off)
         return
     expectation = "the whole cluster is ready again after the last fault" if run.faults else "the cluster stays ready"
     yield Claim(

@@ -60,8 +60,9 @@ def finding(run: Run, incidents: _Incidents | None = None) -> str:
     if result.verdict == "inconclusive":
         return result.reason.strip().removesuffix(".")
     step = repair.failed_step(run)
-    if step is not None and result.verdict == "fail" and not set(result.convicted_by).difference(LIMITS):
-        return text.capitalized(f"{repair.step_name(step)} {repair.step_outcome(step)}")
+    less_grave = (*LIMITS, "ready", expected)  # half a repair is seldom ready
+    if step is not None and result.verdict == "fail" and not set(result.convicted_by).difference(less_grave):
+        return text.capitalized(f"{repair.step_name(step)} {repair.step_outcome(step, is_brief=True)}")
     if expected is not None:
         return _of_expected_violation(result, expected)
     if result.verdict == "fail":

@@ -19,6 +19,8 @@ OUTCOMES: dict[StepOutcome, tuple[str, str]] = {
 """A sign and words for each outcome of a step."""
 _COMMAND_LETTERS = 40
 _NAMES_SHOWN = 3
+_LOG = "\n    the log of "
+"""How `ha.system.logs.log_end` begins."""
 
 
 def failed_step(run: Run) -> StepEvent | None:
@@ -42,19 +44,25 @@ def step_title(step: StepEvent | StepBegin) -> str:
     return f"{title} → {nodes}" if nodes and nodes != step.target else title
 
 
-def step_outcome(step: StepEvent) -> str:
-    """``done in 1.20 s``, or ``failed after 30 ms: the reason``."""
+def step_outcome(step: StepEvent, *, is_brief: bool = False) -> str:
+    """``done in 1.20 s``, or ``failed after 30 ms: the reason``. `is_brief`: without the log that follows a reason."""
     if step.outcome == "ok":
         return f"done in {text.seconds(step.took_s)}"
     when = "" if step.outcome == "refused" else f" after {text.seconds(step.took_s)}"
-    reason = f": {' '.join(step.error.split())}" if step.error else ""
+    error = (step.error or "").partition(_LOG)[0] if is_brief else step.error
+    reason = f": {' '.join(error.split())}" if error else ""
     return f"{OUTCOMES[step.outcome][1]}{when}{reason}"
+
+
+def step_log(step: StepEvent) -> list[str]:
+    """Return the lines of the log that follows the reason of a step, if one does."""
+    return [line.strip() for line in (step.error or "").partition(_LOG)[2].splitlines()[1:]]
 
 
 def step_progress(step: StepEvent | StepBegin) -> str:
     """One line for the progress display."""
     line = f"step {step.index + 1}: {step_title(step)}"
-    return line if isinstance(step, StepBegin) else f"{line}: {step_outcome(step)}"
+    return line if isinstance(step, StepBegin) else f"{line}: {step_outcome(step, is_brief=True)}"
 
 
 def step_evidence(evidence: Mapping[str, object]) -> list[tuple[str, str]]:
@@ -67,10 +75,12 @@ def duration(run: Run) -> str:
     result, steps = run.result, steps_of(run.events)
     if result.repair is None or result.repair.steps_s is None:
         return f"{sum(step.is_done for step in steps)} of {text.plural(len(steps), 'step')} ended"
-    is_needed = bool(result.repair.rollbacks) or any(fault.is_permanent for fault in result.faults)
-    is_repair = is_needed and not result.down and steps[-1:] != [] and steps[-1].outcome == "ok"
-    what = "the repair" if is_repair else text.plural(len(steps), "step")
-    return f"{what} took {text.seconds(result.repair.steps_s)}"
+    start_s, steps_s = result.repair.start_s, result.repair.steps_s
+    has_loss = any(fault.is_permanent and fault.injected_s < start_s + steps_s for fault in result.faults)
+    if (result.repair.rollbacks or has_loss) and not result.down and steps and steps[-1].outcome == "ok":
+        return f"the repair took {text.seconds(steps_s)}"
+    waited_s = max(steps[0].at_s - start_s, 0.0) if steps else 0.0  # between a permanent fault and the first step
+    return f"{text.plural(len(steps), 'step')} took {text.seconds(steps_s - waited_s)}"
 
 
 def loss_of(result: Result) -> Loss | None:
@@ -100,8 +110,9 @@ def which_writes(result: Result) -> str:
     loss = loss_of(result)
     if result.repair is None or loss is None or not loss.writes:
         return ""
-    revisions = text.enumeration([str(one.kept_revision) for one in result.repair.rollbacks], "and")
-    return f"those after revision {revisions}: {text.seconds(loss.span_s)} of writes to {text.plural(loss.keys, 'key')}"
+    first, *later = result.repair.rollbacks  # a later one may bring back what the first has abandoned
+    which = f"in {1 + len(later)} rollbacks" if later else f"those after revision {first.kept_revision}"
+    return f"{which}: {text.seconds(loss.span_s)} of writes to {text.plural(loss.keys, 'key')}"
 
 
 def stays_down(result: Result) -> str:

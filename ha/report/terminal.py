@@ -126,7 +126,8 @@ def _step_line(step: StepEvent, span: Span) -> Text:
 def _left_by_steps(run: Run) -> Iterator[Text]:
     """The end of a failed step's output, the discarded writes, and what stays down."""
     result, step, loss = run.result, repair.failed_step(run), repair.loss_of(run.result)
-    output = [Text(line.expandtabs()) for line in (step.output if step else "").splitlines() if line.strip()]
+    written = (step.output.splitlines() or repair.step_log(step)) if step else []
+    output = [Text(line.expandtabs()) for line in written if line.strip()]
     yield from _row("output", _wrapped(output[-_OUTPUT_LINES:])[-_OUTPUT_LINES:])
     if loss is not None:
         lines = [Text(repair.gone(loss), "yellow" if loss.writes else ""), Text(repair.which_writes(result))]

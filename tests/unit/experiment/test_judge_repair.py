@@ -11,8 +11,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from ha.check import claims
 from ha.check.causes import step_causes
 from ha.check.redundancy import redundant_at_s
+from ha.check.repair import measure, writes_possible_s
 from ha.cli.main import main
 from ha.cluster.plan import plan
 from ha.cluster.system import KUBERNETES
@@ -33,7 +35,7 @@ from ha.history import (
     StepEvent,
 )
 from ha.history.jsonl import encode_line
-from ha.history.result import Run
+from ha.history.result import Run, Unavailability, Window
 from ha.spec import Bound, Conviction, CountBound, Expect, Experiment, Scenario, Step, Workload
 from ha.spec.expect import LossBounds, RepairBounds
 from ha.spec.load import load_topology
@@ -59,6 +61,7 @@ def judged(
     steps: Sequence[StepEvent] = (SAVE, RESTORE),
     final: Sequence[Operation] = FINAL,
     is_down: Sequence[str] = (),
+    off: Sequence[str] = (),
     **expect: Any,
 ) -> Run:
     topology = load_topology("one-control-plane")
@@ -83,6 +86,7 @@ def judged(
         load_end_s=5.0,
         not_recovered="it is not ready" if is_down else None,
         down=list(is_down),
+        off=list(off),
         final_reads=list(final),
     )
     scenario = Scenario(name="s", topology=topology, experiment=experiment)
@@ -178,6 +182,36 @@ async def test_a_wrong_procedure_passes_only_with_its_damage_and_all_its_steps()
 async def test_what_stays_down_must_be_what_is_expected(expected: list[str], down: list[str], verdict: str) -> None:
     result = judged(is_down=down, down=expected, final=[] if "cluster" in down else FINAL).result
     assert (result.verdict, result.down) == (verdict, down)
+
+
+@pytest.mark.parametrize(("expected", "verdict"), [("worker-1", "pass"), ("worker-2", "fail"), ("kubelet", "fail")])
+async def test_a_node_that_is_off_is_down_only_by_its_name(expected: str, verdict: str) -> None:
+    assert judged(off=["worker-1"], down=[expected]).result.verdict == verdict
+
+
+async def test_a_cluster_that_serves_must_be_read_back() -> None:
+    assert judged(is_down=["worker-1/kubelet"], down=["worker-1"], final=[]).result.verdict == "inconclusive"
+
+
+async def test_expected_damage_excuses_no_further_component_that_is_down() -> None:
+    down, violation = ["worker-1/kubelet", "worker-2/kubelet"], Conviction(by="abandoned-history")
+    assert judged(STALE, is_down=down, down=["kubelet"], violation=violation).result.verdict == "pass"
+    assert judged(STALE, is_down=down, down=["worker-1"], violation=violation).result.verdict == "fail"
+
+
+@pytest.mark.parametrize(("pause", "held"), [((2.0, 6.0), None), ((0.0, 2.0), True), ((5.0, 9.0), True)])
+def test_a_repair_without_a_due_write_does_not_keep_a_limit(pause: tuple[float, float], *, held: bool | None) -> None:
+    writes = Unavailability(longest_s=0.0, total_s=0.0, unobserved=[Window(*pause)])
+    found = measure([SAVE, RESTORE], 2, [], writes, [], is_verified=True)
+    expect = Expect(repair=RepairBounds(writes=Bound(at_most_s=0.1)))
+    assert [one.held for one in claims.evaluate_repair(expect, found, 0.0, writes_possible_s(found, writes))] == [held]
+
+
+@pytest.mark.parametrize(("fault_s", "steps_s"), [(0.96, 1.0), (3.0, 0.01)])
+def test_a_fault_after_the_last_step_does_not_begin_the_repair(fault_s: float, steps_s: float) -> None:
+    found = measure([SAVE], 1, [fault_s], None, [], is_verified=True)
+    assert found is not None
+    assert found.steps_s == pytest.approx(steps_s)
 
 
 async def test_what_could_not_be_read_is_not_observed() -> None:

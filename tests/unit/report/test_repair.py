@@ -142,3 +142,11 @@ def test_the_page_claims_that_nothing_is_down_only_if_the_cluster_was_ready() ->
     unready = changed(RUN, claims=[Claim(checker="ready", expectation="it is ready", measured="no", held=False)])
     shown = [repair_page.tiles(run.result)[-1][1] for run in (RUN, BROKEN, unready)]
     assert shown == ["nothing", "not known", "not known"]
+
+
+def test_the_headline_names_the_failed_step_and_leaves_its_log_to_the_output() -> None:
+    error = "it does not serve\n    the log of etcd-1 ends with:\n      no space left"
+    run = changed(repaired(replace(FAILED, error=error, output="")), convicted_by=["ready", "repair"])
+    assert finding(run).startswith("Step ")
+    assert finding(run).endswith(": it does not serve")
+    assert "  output    no space left\n" in terminal.summary(run).plain
