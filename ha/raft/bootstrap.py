@@ -6,16 +6,14 @@ members refuse those of the abandoned one:
 
 * `found_cluster` replaces the disk by one that starts from a given state.
 * `force_new_cluster` keeps the log and drops the other members. As in etcd, the entries that the member does not know
-  to be committed are dropped first: a deposed leader has some that the cluster has replaced. The journal has no commit
-  index, so a member notes it when it is stopped. After a crash it keeps all of the log.
+  to be committed are dropped first: a deposed leader has some that the cluster has replaced. After a crash the
+  journal's commit index may lack the last commits, so they are dropped too. A journal without one keeps its log.
 """
 
 from __future__ import annotations
 
 import hashlib
-import struct
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import closing
 
 import msgspec
 import trio
@@ -32,8 +30,6 @@ from ha.raft.state import ReplicatedState, configuration_in
 from ha.world import Address, Host
 
 ID_BITS = 62
-_NOTE = struct.Struct("<QQ")
-"""The commit index and the last index."""
 _FIRST_SNAPSHOT = (2, 1)
 """Index and term. After the start of an empty log, so that a leader sends the state to an empty disk."""
 
@@ -58,31 +54,6 @@ async def found_cluster(host: Host, origin: Origin, machine: StateMachine, *, di
     await Journal.create(host.disk, journal_path(directory), replace(origin, history=history), snapshot, disk_id)
 
 
-def note_commit(host: Host, directory: str, commit_index: int, last_index: int) -> None:
-    """Note the commit index of a member that stops, if its log goes beyond it. Without a sync: it is only a hint."""
-    path = f"{directory}/commit"
-    try:
-        if "commit" in host.disk.list(directory):
-            host.disk.remove(path)
-        if commit_index < last_index:
-            with closing(host.disk.open(path)) as file:
-                file.append(_NOTE.pack(commit_index, last_index))
-                file.flush()
-    except OSError as error:
-        host.log("commit index not noted", error=str(error))
-
-
-def drop_uncommitted(host: Host, directory: str, journal: Journal) -> None:
-    """Truncate the log after the noted commit index, unless it has grown since."""
-    note = host.disk.read(f"{directory}/commit") if "commit" in host.disk.list(directory) else b""
-    commit_index, last_index = _NOTE.unpack_from(note.ljust(_NOTE.size, b"\0"))
-    oldest = journal.first_index if journal.snapshot is None else journal.snapshot.index
-    if oldest <= commit_index < journal.last_index <= last_index:
-        host.log("discarding uncommitted entries", count=journal.last_index - commit_index)
-        journal.truncate(commit_index + 1)
-    host.disk.remove(f"{directory}/commit")
-
-
 async def force_new_cluster(host: Host, journal: Journal) -> None:
     """Make this member the only one. Does nothing if it is already, or if its disk holds no log."""
     origin = journal.origin
@@ -93,6 +64,10 @@ async def force_new_cluster(host: Host, journal: Journal) -> None:
     others = tuple(server.name for server in latest.servers if server.name != origin.name)
     if not others or (journal.is_newcomer and journal.last_index == 1):
         return
+    kept = max(journal.commit_index, journal.first_index if snapshot is None else snapshot.index)
+    if journal.commit_index and kept < journal.last_index:
+        host.log("discarding uncommitted entries", count=journal.last_index - kept)
+        journal.truncate(kept + 1)
     server = latest.find(origin.name) or origin.configuration.find(origin.name)
     assert server is not None, "an origin contains its member"
     removed = tuple(name for name in (*latest.removed, *others) if name != origin.name)

@@ -17,6 +17,9 @@ in between, because a large one takes longer than an election timeout. `rewrite`
 added in the meantime, until few are missing. The next `sync` adds those and switches to the new file. Only then does
 the log become shorter. Until then memory holds the whole log, and the new records twice.
 
+The commit index never causes a sync. It is added to the batches that are written anyway, and once more when the member
+stops. So after a crash it may lack the last commits. Only `ha.raft.bootstrap` reads it.
+
 The log always begins with one entry that is never sent or applied. It represents everything before it (index 1, term 0
 in a new cluster), so that every other entry has a predecessor.
 """
@@ -113,6 +116,8 @@ class Journal:
         self.term = 0
         self.vote: str | None = None
         self.snapshot: Snapshot | None = None
+        self.commit_index = 1
+        """The highest commit index that the member has known. The driver sets it. 0: the file has none."""
         self.incarnation = 0
         """How often the member was started."""
         self.disk_id = 0
@@ -126,6 +131,9 @@ class Journal:
         """The disk with which this member first saw each server that was added."""
         self.bytes_since_rewrite = 0
         self._unsynced: list[bytes] = []
+        self._recorded_commit = 0
+        self._is_writing = False
+        """Whether a `sync` has begun and has not succeeded. No batch may follow its batch."""
         self._must_replace = True
         """Whether the next `sync` must write the whole file."""
         self._next: _NewFile | None = None
@@ -176,7 +184,7 @@ class Journal:
 
     def _recover(self, data: bytes) -> None:
         assert self._disk is not None
-        self.entries = []
+        self.entries, self.commit_index = [], 0
         bodies, end = read_batches(data)
         for body in bodies:
             for record in read_records(body):
@@ -208,6 +216,8 @@ class Journal:
             self.origin = msgspec.msgpack.decode(record.payload, type=Origin)
         elif record.kind is Kind.FIRST_DISK:
             self.first_disks[record.payload.decode()] = record.a
+        elif record.kind is Kind.COMMIT:
+            self.commit_index = self._recorded_commit = record.a
         else:
             self.incarnation = record.a
 
@@ -325,6 +335,8 @@ class Journal:
         ]
         if self.origin is not None:
             head.append(encode_record(Kind.ORIGIN, 0, 0, msgspec.msgpack.encode(self.origin)))
+        if self.commit_index:
+            head.append(encode_record(Kind.COMMIT, self.commit_index))
         return _NewFile(head, snapshot, entries, missing)
 
     def _encode_disk(self) -> bytes:
@@ -343,17 +355,36 @@ class Journal:
 
         Raises OSError if the disk fails. It is then unknown what is durable, so the member must stop.
         """
+        if not self.is_dirty:
+            return
+        self._record_commit()
+        self._is_writing = True
         if self._must_replace:
             await self._replace()
         elif self._next is not None and self._next.file is not None:
             await self._switch(self._next, self._next.file)
-        elif self._unsynced:
-            assert self._file is not None
-            batch = encode_batch(b"".join(self._unsynced), self._end)
-            self._unsynced.clear()
-            self._file.append(batch)
-            self._end += len(batch)
-            await self._file.sync()
+        else:
+            await self._write_batch().sync()
+        self._is_writing = False
+
+    def write_commit(self) -> None:
+        """Write the commit index without a sync, as the last thing before `close`. Raises OSError."""
+        if self.commit_index > self._recorded_commit and not (self._is_writing or self._must_replace):
+            self._record_commit()
+            self._write_batch().flush()
+
+    def _record_commit(self) -> None:
+        if self.commit_index > self._recorded_commit:
+            self._recorded_commit = self.commit_index
+            self._record(encode_record(Kind.COMMIT, self.commit_index))
+
+    def _write_batch(self) -> File:
+        assert self._file is not None
+        batch = encode_batch(b"".join(self._unsynced), self._end)
+        self._unsynced.clear()
+        self._file.append(batch)
+        self._end += len(batch)
+        return self._file
 
     async def rewrite(self) -> None:
         """Write the new file of the last `compact`. The journal may change and be synced in the meantime.

@@ -18,6 +18,7 @@ The file is a sequence of *batches*. A batch is what one sync made durable:
     | disk        | its identity   | 1: a member's | its founders   | b is 0 for a newcomer: `ha.raft.admission` |
     | origin      |                |               | `Origin`       | missing on the disks of early releases     |
     | first disk  | its identity   |               | a new server   | see `ha.raft.admission`                    |
+    | commit      | commit index   |               |                | missing on the disks of early releases     |
 
 There is one CRC per batch, not per record, because a batch becomes durable as a whole. The next batch is written only
 after the sync of this one has returned. (One sync may make several batches durable in a file that is not in use yet.)
@@ -73,6 +74,7 @@ class Kind(IntEnum):
     DISK = 6
     ORIGIN = 7
     FIRST_DISK = 8
+    COMMIT = 9
 
 
 class Record(NamedTuple):

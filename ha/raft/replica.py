@@ -204,15 +204,12 @@ class Replica(Engine):
             origin = await bootstrap.join(self._name, self._peers, self._transport.ask_origin)
         fresh_id = self._host.random.getrandbits(ID_BITS)
         journal = await Journal.open(self._host.disk, self._path, fresh_id=fresh_id, origin=origin)
-        recovered_index = None
         try:
             # Random: responses to requests from before a restart may still arrive.
             self._last_read_request = self._host.random.getrandbits(ID_BITS)
             if self._forces:
-                bootstrap.drop_uncommitted(self._host, self._directory, journal)
                 await bootstrap.force_new_cluster(self._host, journal)
             core = self._core = self._create_core(journal)
-            recovered_index = core.commit_index
             if not core.is_newcomer:
                 self._proposals.incarnation = journal.incarnation
             self._set_leadership(core.leader, core.term, core.role)
@@ -225,8 +222,10 @@ class Replica(Engine):
                 task_status.started()
                 await self._drive(core, journal)
         finally:
-            if recovered_index is not None and core.commit_index > recovered_index:  # it has heard of a commit
-                bootstrap.note_commit(self._host, self._directory, core.commit_index, journal.last_index)
+            try:
+                journal.write_commit()
+            except OSError as error:
+                self._host.log("commit index not written", error=str(error))
             journal.close()
             self._close()
 
@@ -292,9 +291,12 @@ class Replica(Engine):
                 self._host.disk.remove(self._path)
 
     async def _drive(self, core: RaftCore, journal: Journal) -> None:
+        known_index = max(journal.commit_index, core.commit_index)  # at first the core knows only its snapshot
         while True:
             await self._alarm.wait(core.next_deadline())
             self._take_turn(core)
+            if core.commit_index > known_index:
+                journal.commit_index = known_index = core.commit_index
             if journal.wants_rewriting:
                 self._compacted.unpark_all()
             if core.messages:

@@ -25,6 +25,7 @@ RareState: TypeAlias = Literal[
     "snapshot in flight",
     "log truncated",
     "disk replaced",
+    "members changing",
     "lease expiring",
     "API server behind",
     "rollout under way",

@@ -39,7 +39,7 @@ class RaftMonitor(Monitor):
         self._histories: dict[tuple[int, int], RaftHistory] = {}
         self._has_changes = False
         self._commits: Counter[str] = Counter()
-        """The commit index that each node knows."""
+        """The commit index that each node knew at its last sync."""
         self._journals: dict[str, tuple[Journal, RaftHistory]] = {}
         """What each node has synced last."""
         self._checked_files: dict[str, SimFile] = {}
@@ -78,7 +78,6 @@ class RaftMonitor(Monitor):
             if replica._proposals.incarnation and replica._proposals.incarnation <= history.sessions.get(core.name, 0):
                 self._report(f"{node} reused an old session after a restart")
             self._replicas[node] = replica
-        self._commits[node] = core.commit_index
         in_force = history.configuration(journal, last_index)
         if core.is_leader and history.leaders.get(core.term) != core.name:
             self._check_elected(node, core, history, in_force)
@@ -123,10 +122,11 @@ class RaftMonitor(Monitor):
         history.commit_index = index
         history.committed_configuration = history.configuration(journal, index).index
 
-    def _note_entry(self, _node: str, journal: Journal, command: bytes, index: int, term: int) -> None:
+    def _note_entry(self, node: str, journal: Journal, command: bytes, index: int, term: int) -> None:
         if command[:1] == CONFIGURATION:
             self._has_changes = True
             self._history(journal).configurations[index, term] = decode_configuration(command)
+            self._note("members changing", node)
         elif self._has_changes:  # the only voter may use a term again that it had not synced
             self._history(journal).configurations.pop((index, term), None)
 
@@ -206,6 +206,7 @@ class RaftMonitor(Monitor):
         is_forced = last_journal is journal and abandoned is not history
         if is_forced and not abandoned.holds(journal, min(abandoned.synced[name].committed, self._commits[node])):
             self._report(f"{node} forced a new cluster without the committed entries that it knew of")
+        self._commits[node] = journal.commit_index
         if journal.is_newcomer:
             if history.synced.pop(name, None) is not None:
                 self._note("disk replaced", node)

@@ -180,6 +180,7 @@ async def test_one_survivor_is_forced_into_a_new_cluster_and_grows_again(*, is_h
     async with operated(is_hardened=is_hardened) as cluster:
         before = (await cluster.at("a").status(cluster.address("a"))).header
         await cluster.keys("a")
+        await cluster.at("a").delete_range(b"none")  # its entry takes the commit index to the disk
         for name in "abc":
             await cluster.world.kill(name)
         await cluster.start("a", force_new_cluster=True)

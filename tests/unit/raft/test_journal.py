@@ -301,3 +301,21 @@ def test_on_a_real_disk_an_unfinished_batch_is_dropped(tmp_path: Path, share: fl
         assert (await Journal.open(RealDisk(tmp_path), "journal")).entries[-1] == (b"next", 3, 1)
 
     trio.run(die_and_return)
+
+
+async def test_the_commit_index_is_written_with_other_records_and_at_a_stop(
+    world: FakeWorld, disk: ProcessDisk, journal: Journal
+) -> None:
+    for index in range(2, 5):
+        journal.append(b"x", index, 1)
+    journal.commit_index = 2
+    await journal.sync()
+    journal.commit_index = 3
+    assert not journal.is_dirty
+    await world.power_off("a")
+    again = await Journal.open(disk, "journal")
+    assert again.commit_index == 2
+    again.commit_index = 4
+    again.write_commit()
+    again.close()
+    assert (await Journal.open(disk, "journal")).commit_index == 4
