@@ -164,7 +164,7 @@ def _stale_reads(epoch: Epoch, operations: Sequence[Operation], repaired_s: floa
 
 
 def _stale_caches(epochs: Sequence[Epoch], events: Sequence[Event]) -> Iterator[Violation]:
-    """`epochs`: up to the one of the events. The inspection waits for longer than `GRACE_S`."""
+    """`epochs`: up to the one of the events. The inspection waits for at least `GRACE_S`."""
     abandoned = {
         (key, revision)
         for number, epoch in enumerate(epochs[:-1])

@@ -52,6 +52,19 @@ class ChangingCluster(Supervisor):
         """Report whether a node will not run without a step: it is lost, or was added and never started."""
         return node in self.lost or (node in self._off and not self.is_held(node, None) and self.plan.is_changeable)
 
+    def member_may_run(self, node: str) -> bool:
+        """Report whether nothing keeps the member on a node from running now."""
+        return self.is_on(node) and not self.is_held(node, "etcd")
+
+    def member_will_run(self, node: str) -> bool:
+        """Report whether the member on a node runs without a further step, once the faults have ended."""
+        is_planned = node in self.plan.member_settings and node not in self._retired
+        return is_planned and not self.is_gone(node) and not self.is_stopped_by_step(node, "etcd")
+
+    def cannot_recover(self) -> bool:
+        voters = self.plan.voters
+        return self.plan.is_changeable and 2 * sum(map(self.member_will_run, voters)) <= len(voters)
+
     def surviving_plan(self) -> Plan:
         """Return the plan with only the voters and API servers of the nodes that are on. Learners serve no hashes."""
         return msgspec.structs.replace(
@@ -147,7 +160,7 @@ class ChangingCluster(Supervisor):
         if not self.plan.is_changeable or self.members_lock.locked():
             return
         before = self.members
-        members = await queries.agreed(self.plan, [node for node in self.plan.member_settings if self.is_on(node)])
+        members = await queries.agreed(self.plan, list(filter(self.is_on, self.plan.member_settings)), before)
         is_current = self.members is before and not self.members_lock.locked()
         if members is not None and members != before and is_current:
             with trio.CancelScope(shield=True):  # a half-applied plan would never be completed

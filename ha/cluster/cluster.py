@@ -34,7 +34,7 @@ from ha.concurrency import background
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import EtcdError
 from ha.experiment.failures import unwrapped_errors
-from ha.history import BackendChange, Event, Operation, ReadyChange
+from ha.history import BackendChange, Event, Operation, ReadyChange, Rollback
 from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.conditions import condition_status
@@ -201,6 +201,8 @@ class Cluster(ChangingCluster):
         members: list[Callable[[], Awaitable[object]]] = []
         if self.plan.is_changeable:
             members.append(partial(self.follow_members, host, log.event, log.now_s))
+        if self.plan.is_changeable and self.plan.api_servers:
+            members.append(partial(observer.follow_rollbacks, log.events))
         if self.plan.topology.has_virtual_ip:
             members.append(partial(front.observe, self.world, lambda: self.plan, log.event, log.now_s, observer.pause))
         with self.following(lambda: observer.follow(self.plan)):
@@ -212,7 +214,7 @@ class Cluster(ChangingCluster):
 
     async def inspect(self, host: Host, log: EventLog, experiment: Experiment, reads: Sequence[Operation]) -> None:
         inspection = Inspection(host, self.world, self.surviving_plan(), emit=log.event, now_s=log.now_s)
-        await inspection.run(reads)
+        await inspection.run(reads, has_rollback=any(isinstance(event, Rollback) for event in log.events))
         if any(workload.type == "churn" for workload in experiment.workloads):
             await inspection.endpoints("churn")
 

@@ -12,6 +12,7 @@ from typing import TypeAlias
 
 import trio
 
+from ha.check.abandoned import GRACE_S
 from ha.cluster.plan import Plan
 from ha.cluster.view import View
 from ha.cluster.workloads.configmaps import NAMESPACE
@@ -62,13 +63,13 @@ class Inspection:
         self._emit = emit
         self._now_s = now_s
 
-    async def run(self, final_reads: Sequence[Operation]) -> None:
+    async def run(self, final_reads: Sequence[Operation], *, has_rollback: bool = False) -> None:
         """Inspect everything concurrently. `final_reads`: consistent reads of what the workloads wrote."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._members)
             stored = {read.key: read.revision for read in final_reads if read.revision is not None}
             for node, address in self._plan.api_servers.items():
-                nursery.start_soon(self._cache, node, address, stored)
+                nursery.start_soon(self._cache, node, address, stored, GRACE_S if has_rollback else LIMIT_S)
             if self._plan.endpoint is not None:
                 nursery.start_soon(self._deployments, self._plan.endpoint)
         await self._processes()
@@ -122,8 +123,11 @@ class Inspection:
             if digests:
                 self._emit(MemberDigests(at_s=self._now_s(), member=member, digests=digests))
 
-    async def _cache(self, node: str, address: Address, stored: Mapping[str, int]) -> None:
-        """Compare the cache of an API server with consistent reads of each object."""
+    async def _cache(self, node: str, address: Address, stored: Mapping[str, int], ahead_s: float) -> None:
+        """Compare the cache of an API server with consistent reads of each object.
+
+        `ahead_s`: the limit for a cache with versions that the store lacks. After a rollback they are abandoned.
+        """
         client = KubeClient(self._host.net, address, user_agent="ha-run", timeout_s=_TIMEOUT_S)
         known = dict(stored)
 
@@ -140,6 +144,8 @@ class Inspection:
             except (HttpError, ApiError) as failure:
                 error = str(failure)
             found = CacheSample(at_s=self._now_s(), node=node, objects=len(known), behind=behind, error=error)
+            if any(in_cache > in_store for in_cache, in_store in behind.values()):
+                return min(ahead_s, LIMIT_S), [found]
             return LIMIT_S if behind or error else 0.0, [found]
 
         async with aclosing(client):

@@ -2,7 +2,8 @@
 
 The store is the authority. A user may change it with etcdctl at any time, so the plan adopts the observed list. Only
 the list of a leader counts, and only while a majority of the voters on that list follows it. A deposed leader or a
-removed member may still serve an old list.
+removed member may still serve an old list. So does a new leader, until it has applied its log: a consistent read waits
+for that.
 """
 
 from __future__ import annotations
@@ -42,13 +43,20 @@ class MemberQueries:
         for client in self._clients.values():
             await client.aclose()
 
-    async def agreed(self, plan: Plan, nodes: Collection[str]) -> dict[str, Member] | None:
-        """Return the members by name, as the leader among `nodes` lists them. None: no leader has a majority."""
+    async def agreed(
+        self, plan: Plan, nodes: Collection[str], before: Mapping[str, Member]
+    ) -> dict[str, Member] | None:
+        """Return the members by name, as the leader among `nodes` lists them. None: no leader has a majority.
+
+        `before`: the last list. Only a change of it costs a consistent read.
+        """
         statuses = await gather(lambda node: member_status(self._client(plan, node), timeout_s=_TIMEOUT_S), nodes)
         known = {node: status for node, status in zip(nodes, statuses, strict=True) if status is not None}
         for node in sorted(known, key=lambda node: -known[node].term):
             if known[node].member_id == known[node].leader_id:
                 members = await self.listed_by(plan, node)
+                if before and members and members != before:
+                    members = await self.listed_by(plan, node) if await self._serves_read(plan, node) else None
                 if members and _has_majority(known[node].member_id, members.values(), known.values()):
                     return members
         return None
@@ -59,6 +67,10 @@ class MemberQueries:
             self._client(plan, node), "POST", "/v3/cluster/member/list", body=b"{}", timeout_s=_TIMEOUT_S
         )
         return None if body is None else by_name(plan, decode_response(MembersResponse, body).members)
+
+    async def _serves_read(self, plan: Plan, node: str) -> bool:
+        client, body = self._client(plan, node), b'{"key": "aGE=", "count_only": true}'
+        return await fetch(client, "POST", "/v3/kv/range", body=body, timeout_s=_TIMEOUT_S) is not None
 
     def _client(self, plan: Plan, node: str) -> Client:
         if node not in self._clients:

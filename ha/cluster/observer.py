@@ -40,6 +40,7 @@ from ha.history import (
     ObserverChange,
     PodChange,
     ReadyChange,
+    Rollback,
     StaleConnections,
 )
 from ha.http import Client
@@ -134,6 +135,7 @@ class Observer:
         self._nursery: trio.Nursery | None = None
         self._members: dict[str, list[trio.CancelScope]] = {}
         self._api_servers: set[str] = set()
+        self._watching: dict[str, trio.CancelScope] = {}
 
     async def run(self) -> None:
         """Observe until cancelled."""
@@ -152,6 +154,19 @@ class Observer:
         if self._nursery is not None:
             self._follow_members()
             self._follow_api_servers()
+
+    async def follow_rollbacks(self, events: Sequence[Event]) -> None:
+        """List everything again whenever the growing `events` get a `Rollback`. Old watches would skip changes."""
+        seen = len(events)
+        while True:
+            await self.pause()
+            for event in events[seen:]:
+                if isinstance(event, Rollback):
+                    for watch in self._watches:
+                        watch.roll_back(event.kept_revision)
+                    for scope in self._watching.values():
+                        scope.cancel()
+            seen = len(events)
 
     def _follow_members(self) -> None:
         for node in [node for node in self._members if node not in self._plan.members]:
@@ -252,9 +267,13 @@ class Observer:
         client = Client(self._host.net, address)
         await self._wait_readiness(node, client, ready=True)
         while True:
-            async with background(*(informer.run for informer in informers)):
-                await self._wait_readiness(node, client, ready=False)
-                await self._wait_readiness(node, client, ready=True)
+            with trio.CancelScope() as self._watching[node]:
+                async with background(*(informer.run for informer in informers)):
+                    await self._wait_readiness(node, client, ready=False)
+                    await self._wait_readiness(node, client, ready=True)
+            if self._watching[node].cancel_called:
+                for informer in informers:
+                    informer.resource_version = ""
             await api.reset()
 
     async def _wait_readiness(self, node: str, client: Client, *, ready: bool) -> None:

@@ -42,6 +42,8 @@ from ha.world.real.machine_load import sample_timers
 
 _AFTER_FAILED_STEP_S = 3.0
 """The run has failed, and half a repair may never become ready. Recovery and inspection each get this long."""
+_WITHOUT_QUORUM_S = 15.0
+"""The recovery of a system that cannot recover. Its components get this long to notice that."""
 
 
 class OpenWorld(Protocol):
@@ -258,6 +260,13 @@ class _Run:
         """Wait until the cluster is ready again. Returns what is missing if it is not."""
         backoff_s = self._supervisor.backoff_max_s  # of a component that was killed repeatedly
         timeout_s = _AFTER_FAILED_STEP_S if self._has_failed_step else self._running.ready_limit_s + backoff_s
+        if timeout_s > _WITHOUT_QUORUM_S and self._supervisor.cannot_recover():
+            missing = await self._wait_ready(host, _WITHOUT_QUORUM_S)
+            if missing is None or self._supervisor.cannot_recover():  # else a command had changed the members
+                return missing
+        return await self._wait_ready(host, timeout_s)
+
+    async def _wait_ready(self, host: Host, timeout_s: float) -> str | None:
         try:
             await self._running.wait_ready(host, timeout_s=timeout_s)
         except NotReadyError as error:

@@ -21,7 +21,7 @@ class Services:
 
     def __init__(self, supervisor: Supervisor) -> None:
         self._supervisor = supervisor
-        self._stopped: list[Victim] = []
+        self._stopped = supervisor.stopped_by_step
 
     async def stop(self, victims: Sequence[Victim]) -> Evidence:
         return dict(zip(map(str, victims), await gather(self._stop, victims), strict=True))
@@ -33,9 +33,9 @@ class Services:
         return {"stopped": await self.stop(victims), "started": await self.start(victims)}
 
     async def _stop(self, victim: Victim) -> Evidence:
-        if victim in self._stopped:
+        if (victim.node, victim.process) in self._stopped:
             return {"already": "stopped"}
-        self._stopped.append(victim)
+        self._stopped.append((victim.node, victim.process))
         await self._supervisor.hold("down", victim.node, victim.process)
         await self._supervisor.expect_exits(victim.node, victim.process)
         try:
@@ -47,8 +47,8 @@ class Services:
         """A component that was stopped by itself stays down when its node starts."""
         supervisor, node = self._supervisor, victim.node
         was_running = {one.pid for one in await supervisor.world.processes(node)}
-        if victim in self._stopped:
-            self._stopped.remove(victim)
+        if (node, victim.process) in self._stopped:
+            self._stopped.remove((node, victim.process))
             await supervisor.release("down", node, victim.process)
         if victim.process is None and node in supervisor.lost:
             await supervisor.bring_back(node)

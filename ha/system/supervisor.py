@@ -60,6 +60,8 @@ class Supervisor:
         self._off = set(nodes)
         self._holds = dict.fromkeys(nodes, Holds())
         self._lost: dict[str, list[HoldKind]] = {}
+        self.stopped_by_step: list[tuple[str, str | None]] = []
+        """The nodes and processes that a ``stop`` step holds down."""
         self._stopped_pids: set[tuple[str, int]] = set()
 
     @property
@@ -211,6 +213,14 @@ class Supervisor:
             self._off.discard(node)
             return {"booted": running}
         return {"booted": {started.name: started.pid}}
+
+    def cannot_recover(self) -> bool:
+        """Report whether it is certain that the system needs another step to become ready."""
+        return False
+
+    def is_stopped_by_step(self, node: str, process: str) -> bool:
+        """Report whether a process stays down until a ``start`` step. The hold of a fault ends by itself."""
+        return any((node, name) in self.stopped_by_step for name in (None, self.nodes[node].process, process))
 
     def is_held(self, node: str, process: str | None) -> bool:
         """Report whether a hold keeps a process from starting to run: its own, or one on the first process."""

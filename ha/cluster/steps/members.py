@@ -17,10 +17,9 @@ from ha.cluster.steps.operator import (
     change_members,
     current_members,
     describe,
-    may_run,
     newest_revision,
     retry_later,
-    running_voters,
+    running,
     status_of,
     store_client,
     update_api_servers,
@@ -84,7 +83,7 @@ def _check_host(cluster: Cluster, node: str, *, starts: bool, is_member: bool) -
         raise StepFailedError(f"{node} is lost: use a new machine, or start this one first")
     if node in plan.roles and not is_member:
         is_down = cluster.is_held(node, "etcd")
-        if starts and is_down:
+        if starts and cluster.is_stopped_by_step(node, "etcd"):
             raise StepFailedError(f"etcd on {node} is stopped: add the member with 'start: false', and then start it")
         if not starts and not is_down and cluster.is_on(node):
             raise StepFailedError(f"the kubelet on {node} would start the member at once: stop the node first")
@@ -154,7 +153,7 @@ async def move_leader(cluster: Cluster, call: StepCall) -> Evidence:
     (node,) = call.nodes
     member_id, first = await _member_id(cluster, call, node), None
     while True:
-        statuses = {name: await status_of(cluster, call, name) for name in running_voters(cluster)}
+        statuses = {name: await status_of(cluster, call, name) for name in await running(cluster, call)}
         terms = {name: one.raft_term for name, one in statuses.items() if one and one.leader == one.member_id}
         leader = max(terms, key=terms.__getitem__, default=None)
         first = first or leader
@@ -178,8 +177,9 @@ async def force_new_cluster(cluster: Cluster, call: StepCall) -> Evidence:
     restarts without the flag, which would otherwise remove all later members at each start.
     """
     (node,) = call.nodes
-    if node not in running_voters(cluster):
+    if node not in cluster.plan.voters or not cluster.member_will_run(node):
         raise StepFailedError(f"{node} has no voting member that can run")
+    await running(cluster, call, [node])
     async with cluster.members_lock:
         others = cluster.plan.member_settings.keys() - {node}
         try:
@@ -243,8 +243,7 @@ async def change_binary(cluster: Cluster, call: StepCall) -> Evidence:
             raise StepFailedError(str(error)) from error
     for node in call.nodes:
         await _member_id(cluster, call, node)
-        if not may_run(cluster, node):
-            raise StepFailedError(f"the member on {node} does not run")
+        await running(cluster, call, [node])
     before = {node: await wait_member(cluster, call, node) for node in call.nodes}
     evidence: dict[str, object] = {}
     for node in sorted(before, key=lambda node: before[node].leader == before[node].member_id):

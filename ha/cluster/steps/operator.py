@@ -1,7 +1,8 @@
 """What the steps for members and nodes share: requests with retries, and waiting for their effects.
 
-An operator repeats a command that etcd refuses only for the moment. So do these steps, until their timeout. A refusal
-that the step expects ends it at once. A request with an unknown outcome was not refused: it may still take effect.
+An operator repeats a command that etcd refuses only for the moment. So do these steps, until their timeout. They also
+wait for members that a fault keeps down. A refusal that the step expects ends it at once, and so does a member that
+is lost or was stopped by a step. A request with an unknown outcome was not refused: it may still take effect.
 """
 
 from __future__ import annotations
@@ -50,10 +51,16 @@ async def wait_until(call: StepCall, problem: Callable[[], Awaitable[str]], *, l
         raise
 
 
-async def retry_later(call: StepCall, what: str, error: EtcdError) -> None:
-    """Pause before a request is repeated. Raises StepFailedError if that is pointless, or the refusal is expected."""
+async def retry_later(call: StepCall, what: str, error: EtcdError, *, may_be_stale: bool = False) -> None:
+    """Pause before a request is repeated. Raises StepFailedError if that is pointless, or the refusal is expected.
+
+    `may_be_stale`: the member may have refused only because it lags.
+    """
     text = f"{what}: {error}"
-    is_transient = not error.definite or isinstance(error, EtcdUnavailableError) or str(error) in _TRANSIENT
+    is_unserved = isinstance(error, EtcdUnavailableError) or not (
+        error.definite or str(error) == errors.NO_SPACE.message
+    )
+    is_transient = may_be_stale or is_unserved or str(error) in _TRANSIENT
     if not is_transient or (error.definite and call.step.refused is not None and call.step.refused in text):
         raise StepFailedError(text) from error
     call.waiting(text)
@@ -62,11 +69,6 @@ async def retry_later(call: StepCall, what: str, error: EtcdError) -> None:
 
 def member_address(cluster: Cluster, node: str) -> Address:
     return Address(cluster.plan.addresses[node], ETCD_CLIENT)
-
-
-def may_run(cluster: Cluster, node: str) -> bool:
-    """Report whether nothing keeps the member on a node down."""
-    return cluster.is_on(node) and not cluster.is_held(node, "etcd")
 
 
 def store_client(cluster: Cluster, call: StepCall, nodes: Collection[str]) -> EtcdClient:
@@ -86,11 +88,17 @@ async def status_of(cluster: Cluster, call: StepCall, node: str) -> StatusRespon
             return None
 
 
-def running_voters(cluster: Cluster) -> list[str]:
-    """Return the voters that nothing keeps from running. Raises StepFailedError if there is none."""
-    found = [node for node in cluster.plan.voters if may_run(cluster, node)]
-    if not found:
-        raise StepFailedError("no voting member runs")
+async def running(cluster: Cluster, call: StepCall, nodes: Collection[str] = ()) -> list[str]:
+    """Wait until one of these members can run, by default a voter. Returns all that can.
+
+    Raises StepFailedError if none will without another step.
+    """
+    problem = f"no member runs on {', '.join(nodes)}" if nodes else "no voting member runs"
+    while not (found := list(filter(cluster.member_may_run, nodes or cluster.plan.voters))):
+        if not any(map(cluster.member_will_run, nodes or cluster.plan.voters)):
+            raise StepFailedError(problem)
+        call.waiting(problem)
+        await trio.sleep(POLL_S)
     return found
 
 
@@ -100,7 +108,7 @@ async def current_members(cluster: Cluster, call: StepCall) -> Members:
     async with aclosing(MemberQueries(call.host)) as queries:
         while not cluster.members:
             call.waiting("no member lists the members")
-            for node in running_voters(cluster):
+            for node in await running(cluster, call):
                 if listed := await queries.listed_by(cluster.plan, node):
                     return listed
             await trio.sleep(POLL_S)
@@ -119,12 +127,13 @@ async def change_members(
     """Send a change of the members until it is applied, and return the new list. Hold `Cluster.members_lock`.
 
     `avoid`: a member that should not get the request. A request with an unknown outcome may still take effect. Then a
-    repetition is refused, and only `is_done` shows the success.
+    repetition is refused, and only `is_done` shows the success. A member that lags refuses a valid request. So a
+    refusal is final only if all members had the current list before and after it.
     """
-    is_uncertain = False
+    is_uncertain = was_current = False
     async with aclosing(MemberQueries(call.host)) as queries:
         while True:
-            voters = running_voters(cluster)
+            voters = await running(cluster, call)
             asked = [node for node in voters if node != avoid] or voters
             try:
                 async with aclosing(store_client(cluster, call, asked)) as client:
@@ -132,16 +141,24 @@ async def change_members(
                 break
             except EtcdError as error:
                 is_uncertain |= not error.definite
-                lists = [await queries.listed_by(cluster.plan, node) for node in asked if is_uncertain]
-                if applied := next((one for one in lists if one and is_done(one)), None):
+                lists = [listed for node in asked if (listed := await queries.listed_by(cluster.plan, node))]
+                if is_uncertain and (applied := next(filter(is_done, lists), None)):
                     members = applied
                     break
-                await retry_later(call, what, error)
+                is_current = all(_is_current(cluster, listed) for listed in lists)
+                await retry_later(call, what, error, may_be_stale=not (was_current and is_current))
+                was_current = is_current
         with trio.move_on_after(QUERY_TIMEOUT_S):  # a joining member exits if the list of a peer lacks it
             for node in asked:
                 while (listed := await queries.listed_by(cluster.plan, node)) and not is_done(listed):
                     await trio.sleep(POLL_S / 10)
     return members
+
+
+def _is_current(cluster: Cluster, listed: Members) -> bool:
+    """Report whether a list has the known members, and shows that those have started that are going to."""
+    roles = [{(one.id, one.is_learner) for one in members.values()} for members in (listed, cluster.members or listed)]
+    return roles[0] == roles[1] and all(one.name or not cluster.member_will_run(node) for node, one in listed.items())
 
 
 def describe(members: Members) -> Evidence:
@@ -169,7 +186,7 @@ async def wait_member(cluster: Cluster, call: StepCall, node: str, revision: int
 
 async def newest_revision(cluster: Cluster, call: StepCall) -> int:
     """Return the highest revision that a running voter reports, or 0."""
-    statuses = [await status_of(cluster, call, node) for node in running_voters(cluster)]
+    statuses = [await status_of(cluster, call, node) for node in await running(cluster, call)]
     return max((status.revision for status in statuses if status is not None), default=0)
 
 

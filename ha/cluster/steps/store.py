@@ -8,15 +8,16 @@ they become a quorum again later, the cluster is not ready.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
-from typing import TYPE_CHECKING, TypeAlias
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import aclosing, suppress
+from functools import partial
+from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
 import msgspec
 
 from ha.cluster.membership import with_members, with_settings
 from ha.cluster.ports import ETCD_PEER
-from ha.cluster.steps.operator import may_run, member_address, running_voters, wait_member
+from ha.cluster.steps.operator import member_address, retry_later, running, wait_member
 from ha.etcd.api import Alarm, Member
 from ha.etcd.backup import Backup, decode_backup, encode_backup
 from ha.etcd.bolt import DamagedDatabaseError
@@ -27,7 +28,7 @@ from ha.etcd.errors import NO_SPACE, CompactedError, EtcdError
 from ha.history import Rollback
 from ha.spec.steps import FILL_BYTES_MAX
 from ha.system import StepCall, StepFailedError
-from ha.world import Evidence, url
+from ha.world import Address, Evidence, url
 
 if TYPE_CHECKING:
     from ha.cluster.cluster import Cluster
@@ -37,6 +38,7 @@ _TRANSFER_S = 3600.0
 """For requests whose time grows with the database. The timeout of the step ends them earlier."""
 _FILL_KEY = b"ha-fill"
 _FILL_VALUE_BYTES = 128 << 10
+_T = TypeVar("_T")
 
 RestoreTool: TypeAlias = Callable[[bytes, Mapping[str, str], str, int], Awaitable[None]]
 """Takes a snapshot, the peer URL of each node, the token and the bump. Writes the data directories."""
@@ -50,18 +52,27 @@ class SavedSnapshot(msgspec.Struct, frozen=True):
     saved_s: float
 
 
-@asynccontextmanager
-async def _client(
-    cluster: Cluster, call: StepCall, nodes: Sequence[str], timeout_s: float = _REQUEST_S
-) -> AsyncIterator[EtcdClient]:
-    """Yield a client of some members. An error of theirs fails the step."""
-    call.waiting(f"no response from the etcd member on {' or '.join(nodes)}")
-    addresses = [member_address(cluster, node) for node in nodes]
-    async with aclosing(EtcdClient(call.host.net, addresses, timeout_s=timeout_s)) as client:
+async def _ask(
+    cluster: Cluster,
+    call: StepCall,
+    nodes: Sequence[str],
+    request: Callable[[EtcdClient], Awaitable[_T]],
+    timeout_s: float = _REQUEST_S,
+) -> _T:
+    """Repeat a request until one of these members serves it, by default a voter. A refusal fails the step."""
+    while True:
+        asked = await running(cluster, call, nodes)
+        call.waiting(f"no response from the etcd member on {' or '.join(asked)}")
+        addresses = [member_address(cluster, node) for node in asked]
         try:
-            yield client
+            async with aclosing(EtcdClient(call.host.net, addresses, timeout_s=timeout_s)) as client:
+                return await request(client)
         except EtcdError as error:
-            raise StepFailedError(f"{', '.join(nodes)}: {error.message}") from error
+            await retry_later(call, ", ".join(asked), error)
+
+
+async def _revision(client: EtcdClient) -> int:
+    return (await client.range(_FILL_KEY, count_only=True)).revision
 
 
 # --- backups
@@ -69,8 +80,7 @@ async def _client(
 
 async def save_snapshot(cluster: Cluster, call: StepCall) -> Evidence:
     (node,) = call.nodes
-    async with _client(cluster, call, [node], _TRANSFER_S) as client:
-        data = await client.snapshot(member_address(cluster, node))
+    data = await _ask(cluster, call, [node], lambda client: client.snapshot(member_address(cluster, node)), _TRANSFER_S)
     try:
         revision = decode_backup(data).revision
     except DamagedDatabaseError as error:
@@ -90,7 +100,7 @@ async def restore_snapshot(cluster: Cluster, call: StepCall) -> Evidence:
     members = {node: Member(member_id(peer_url, token), node, [peer_url]) for node, peer_url in urls.items()}
     first_revision = backup.revision + (call.step.bump_revision or 0)
     async with cluster.members_lock:
-        others = [node for node in plan.voters if node not in members and may_run(cluster, node)]
+        others = [node for node in plan.voters if node not in members and cluster.member_may_run(node)]
         is_split = len(others) > len(plan.voters) / 2
         async with cluster.stopped(call.nodes, "etcd"):
             stopped_s = call.log.now_s()
@@ -146,10 +156,10 @@ async def _wait_restored(cluster: Cluster, call: StepCall, members: Mapping[str,
 
     Members that a ``stop`` step or a fault keeps down are left out. Without a quorum there is nothing to wait for.
     """
-    running = [node for node in members if may_run(cluster, node)]
-    if len(running) <= len(members) / 2:
-        return {"members": list(members), "kept down": sorted(members.keys() - running)}
-    for node in running:
+    started = list(filter(cluster.member_may_run, members))
+    if len(started) <= len(members) / 2:
+        return {"members": list(members), "kept down": sorted(members.keys() - started)}
+    for node in started:
         if (await wait_member(cluster, call, node, revision)).member_id != members[node].id:
             raise StepFailedError(f"the member on {node} has not started from the restored data: it has another id")
     return {"members": list(members), "revision": revision}
@@ -160,13 +170,14 @@ async def _wait_restored(cluster: Cluster, call: StepCall, members: Mapping[str,
 
 async def fill_store(cluster: Cluster, call: StepCall) -> Evidence:
     """Add keys of a total size. Without a size, overwrite one key until the quota is reached."""
-    nodes, size_bytes = call.nodes or running_voters(cluster), call.step.size_bytes
-    quota_bytes = cluster.plan.topology.etcd.quota_bytes
+    size_bytes, quota_bytes = call.step.size_bytes, cluster.plan.topology.etcd.quota_bytes
     if size_bytes is None and quota_bytes > FILL_BYTES_MAX:
         raise StepFailedError(f"the quota is {quota_bytes} bytes: set etcd.quota to at most {FILL_BYTES_MAX}")
     written_bytes, alarms = 0, list[Alarm]()
-    async with _client(cluster, call, nodes) as client:
-        prefix = b"%s/%d/" % (_FILL_KEY, (await client.range(_FILL_KEY, count_only=True)).revision)
+    prefix = b"%s/%d/" % (_FILL_KEY, await _ask(cluster, call, call.nodes, _revision))
+
+    async def fill(client: EtcdClient) -> None:
+        nonlocal written_bytes, alarms
         while not alarms and (size_bytes is None or written_bytes < size_bytes):
             call.waiting(f"only {written_bytes} bytes are written")
             value = b"x" * min(_FILL_VALUE_BYTES, size_bytes - written_bytes if size_bytes else _FILL_VALUE_BYTES)
@@ -174,43 +185,45 @@ async def fill_store(cluster: Cluster, call: StepCall) -> Evidence:
                 await client.put(_FILL_KEY if size_bytes is None else prefix + b"%d" % written_bytes, value)
                 written_bytes += len(value)
             except EtcdError as error:
-                if error.message == NO_SPACE.message and size_bytes is None:
-                    alarms = await client.alarms()
-                elif error.definite or error.message == NO_SPACE.message:  # else it is safe to repeat
+                if error.message != NO_SPACE.message or size_bytes is not None:
                     raise
+                alarms = await client.alarms()
+
+    await _ask(cluster, call, call.nodes, fill)
     return {"store": {"written_bytes": written_bytes, "alarms": _describe(alarms)}}
 
 
 async def compact(cluster: Cluster, call: StepCall) -> Evidence:
     """Compact through each member, because a request waits only until its own member has freed the pages."""
-    nodes = call.nodes or running_voters(cluster)
-    async with _client(cluster, call, nodes) as client:
-        revision = (await client.range(_FILL_KEY, count_only=True)).revision
-    for node in nodes:
-        async with _client(cluster, call, [node], _TRANSFER_S) as client:
-            with suppress(CompactedError):  # through an earlier member
-                await client.compact(revision, physical=True)
+    revision = await _ask(cluster, call, call.nodes, _revision)
+
+    async def request(client: EtcdClient) -> None:
+        with suppress(CompactedError):  # through an earlier member
+            await client.compact(revision, physical=True)
+
+    for node in call.nodes or await running(cluster, call):
+        await _ask(cluster, call, [node], request, _TRANSFER_S)
     return {"store": {"compacted_revision": revision}}
 
 
 async def defragment(cluster: Cluster, call: StepCall) -> Evidence:
-    evidence: dict[str, object] = {}
-    for node in call.nodes:
-        address = member_address(cluster, node)
-        async with _client(cluster, call, [node], _TRANSFER_S) as client:
-            before = await client.status(address)
-            await client.defragment(address)
-            evidence[node] = {"before_bytes": before.db_size, "after_bytes": (await client.status(address)).db_size}
-    return evidence
+    async def request(address: Address, client: EtcdClient) -> Evidence:
+        before = await client.status(address)
+        await client.defragment(address)
+        return {"before_bytes": before.db_size, "after_bytes": (await client.status(address)).db_size}
+
+    return {
+        node: await _ask(cluster, call, [node], partial(request, member_address(cluster, node)), _TRANSFER_S)
+        for node in call.nodes
+    }
 
 
 async def disarm_alarm(cluster: Cluster, call: StepCall) -> Evidence:
-    async with _client(cluster, call, call.nodes or running_voters(cluster)) as client:
-        before = await client.alarms()
-        for alarm in before:
-            await client.disarm(alarm)
-        if after := await client.alarms():
-            raise StepFailedError(f"the alarm was raised again: {_describe(after)}")
+    before = await _ask(cluster, call, call.nodes, EtcdClient.alarms)
+    for alarm in before:
+        await _ask(cluster, call, call.nodes, partial(EtcdClient.disarm, alarm=alarm))
+    if after := await _ask(cluster, call, call.nodes, EtcdClient.alarms):
+        raise StepFailedError(f"the alarm was raised again: {_describe(after)}")
     return {"alarms": {"before": _describe(before), "after": _describe(after)}}
 
 

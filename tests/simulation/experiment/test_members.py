@@ -79,12 +79,33 @@ def test_a_forced_cluster_keeps_the_revision_of_its_member_and_is_not_forced_aga
     assert run.result.repair.loss.writes > 0
 
 
+def test_a_leader_that_crashed_is_forced_without_its_uncommitted_entries(tmp_path: Path) -> None:
+    faults = (
+        "{fault: partition, target: etcd-1, at: 600ms, for: 1300ms}, {fault: kill, target: etcd-1, at: 1600ms, for: 300ms}"
+    )
+    run = _run(tmp_path, ["move-leader, target: etcd-1", "force-new-cluster, target: etcd-1, at: 1700ms"], faults)
+    assert run.result.verdict == "pass", run.result.reason
+    (rollback,) = [one for one in run.events if isinstance(one, Rollback)]
+    cut_s = run.result.faults[0].injected_s
+    written = [one for one in run.operations if one.outcome == "ok" and one.completed_s < cut_s + 0.05]
+    assert rollback.kept_revision <= max(one.store.answer.revision for one in written)
+
+
+@pytest.mark.parametrize(
+    "step", ["add-member", "move-leader, target: etcd-2", "save-snapshot, target: etcd-1", "compact"]
+)
+def test_a_step_waits_for_members_that_a_fault_keeps_down(tmp_path: Path, step: str) -> None:
+    run = _run(tmp_path, [f"{step}, at: 300ms"], "{fault: kill, target: etcd, at: 200ms, for: 500ms}")
+    assert run.result.verdict == "pass", run.result.reason
+
+
 @pytest.mark.parametrize(
     ("steps", "error"),
     [
         (["remove-member, target: etcd-3", "remove-member, target: etcd-3"], "member not found"),
         (["promote-member, target: etcd-1"], "can only promote a learner"),
         (["stop, target: etcd-1", "force-new-cluster, target: etcd-1"], "no voting member that can run"),
+        (["stop, target: etcd", "compact"], "no voting member runs"),
         (["add-member, as: learner, start: false", "promote-member, timeout: 2s"], "in sync with leader"),
     ],
 )
