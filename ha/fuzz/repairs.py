@@ -1,7 +1,8 @@
 """Draws the repair of a tree: a correct procedure of an operator, which its faults then interrupt.
 
-The procedure belongs to the root, so all cases of a tree share it. It begins with the first faults. The cluster may
-refuse a step while a fault is active. That ends the case, and is no bug. A step that never ends is one.
+The procedure belongs to the root, so all cases of a tree share it. Seeds take the procedures in turn, so that a short
+search has all of them. A procedure begins with the first faults. If a fault makes a step fail, that ends the case, and
+is no bug. A step that never ends is one.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from msgspec.structs import replace
 
 from ha.fuzz.shapes import pick, unit_s
 from ha.fuzz.targets import all_of
-from ha.spec import Scenario, Step
+from ha.spec import Scenario, Step, Target
 from ha.spec.vocabulary import StepName
 from ha.world import Random
 
@@ -26,8 +27,9 @@ _QUOTA_BYTES = 1 << 20
 
 def with_repair(random: Random, base: Scenario, start_s: float) -> Scenario:
     """Add a procedure that begins after `start_s`."""
-    procedures = _Procedures(random, base)
-    steps = pick(random, procedures.table())()
+    assert base.seed is not None, "a base scenario has a seed"
+    procedures = _Procedures(random, base).table()
+    steps = procedures[base.seed % len(procedures)]()
     unit, topology, workloads = unit_s(base.topology), base.topology, base.experiment.workloads
     steps = [replace(step, after_s=round(unit * pick(random, _PAUSE), 6)) for step in steps]
     steps[0] = replace(steps[0], at_s=round(start_s + unit * random.uniform(0.01, 2), 6))
@@ -49,11 +51,11 @@ class _Procedures:
         members = base.topology.names(base.topology.etcd_role)
         self._first, self._second, *_ = random.sample(members, len(members))
 
-    def table(self) -> Sequence[tuple[int, Callable[[], list[Step]]]]:
+    def table(self) -> Sequence[Callable[[], list[Step]]]:
+        """The length has no factor in common with the periods of `ha.fuzz.cases`."""
         if not self._topology.store_alone:
-            return [(1, self._move_leader), (3, self._replace_on_kubernetes)]
-        changes = [(3, self._grow), (3, self._replace), (2, self._shrink), (1, self._move_leader)]
-        return [*changes, (2, self._force), (2, self._restore), (1, self._fill)]
+            return [self._replace_on_kubernetes, self._move_leader, self._replace_on_kubernetes]
+        return [self._grow, self._restore, self._replace, self._fill, self._force, self._shrink, self._hand_over]
 
     def _join(self) -> list[Step]:
         if self._random.random() < 0.4:
@@ -75,6 +77,9 @@ class _Procedures:
     def _move_leader(self) -> list[Step]:
         return [_step("move-leader", node) for node in (self._first, self._second, self._first)]
 
+    def _hand_over(self) -> list[Step]:
+        return [*self._move_leader()[:2], _step("remove-member", self._first), *self._join()]
+
     def _force(self) -> list[Step]:
         return [_step("force-new-cluster", self._first), *self._join()]
 
@@ -85,8 +90,11 @@ class _Procedures:
         ]
 
     def _fill(self) -> list[Step]:
-        names: list[StepName] = ["fill-store", "compact", "defragment", "disarm-alarm"]
-        return [_step(name) for name in names]
+        """The first attempt leaves a member full, so the alarm returns. A restart must not lose it."""
+        fill, compact, disarm = _step("fill-store"), _step("compact"), _step("disarm-alarm")
+        restart = Step(step="restart", target=Target(select=self._first, component="etcd"))
+        attempt = [fill, compact, _step("defragment", self._first), _step("defragment", self._second), disarm]
+        return [*attempt, _step("fill-store", self._first), compact, _step("defragment"), restart, disarm]
 
     def _replace_on_kubernetes(self) -> list[Step]:
         if self._topology.etcd.topology == "stacked":
