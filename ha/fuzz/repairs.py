@@ -20,7 +20,7 @@ from ha.world import Random
 
 MEMBERS_MIN = 3
 _PAUSE = [(3, 0.0), (2, 0.3), (2, 1.0), (1, 3.0)]
-"""Before each step, in units."""
+"""Before each step, in units. It is added to the `after_s` of a procedure, which is in units too."""
 _BUMP = 1_000_000
 _QUOTA_BYTES = 1 << 20
 
@@ -31,7 +31,7 @@ def with_repair(random: Random, base: Scenario, start_s: float) -> Scenario:
     procedures = _Procedures(random, base).table()
     steps = procedures[base.seed % len(procedures)]()
     unit, topology, workloads = unit_s(base.topology), base.topology, base.experiment.workloads
-    steps = [replace(step, after_s=round(unit * pick(random, _PAUSE), 6)) for step in steps]
+    steps = [replace(step, after_s=round(unit * (step.after_s + pick(random, _PAUSE)), 6)) for step in steps]
     steps[0] = replace(steps[0], at_s=round(start_s + unit * random.uniform(0.01, 2), 6))
     if any(step.step == "fill-store" for step in steps):
         topology = replace(topology, etcd=replace(topology.etcd, quota_bytes=_QUOTA_BYTES))
@@ -57,31 +57,33 @@ class _Procedures:
             return [self._replace_on_kubernetes, self._move_leader, self._replace_on_kubernetes]
         return [self._grow, self._restore, self._replace, self._fill, self._force, self._shrink, self._hand_over]
 
-    def _join(self) -> list[Step]:
-        if self._random.random() < 0.4:
-            return [_step("add-member")]
-        return [_step("add-member", joins_as="learner"), _step("promote-member")]
+    def _join(self, *, as_learner: bool) -> list[Step]:
+        """A learner stays one for long enough to take part in some writes."""
+        if as_learner:
+            return [_step("add-member", joins_as="learner"), _step("promote-member", after_s=2.0)]
+        return [_step("add-member")]
 
     def _leave(self) -> Step:
         return _step("remove-member", self._random.choice(["etcd-leader", self._first]))
 
     def _grow(self) -> list[Step]:
-        return [*self._join(), self._leave()]
+        return [*self._join(as_learner=True), self._leave()]
 
     def _replace(self) -> list[Step]:
-        return [self._leave(), *self._join()]
+        return [self._leave(), *self._join(as_learner=False)]
 
     def _shrink(self) -> list[Step]:
-        return [_step("remove-member", self._first), _step("remove-member", "etcd-leader"), *self._join()]
+        removals = [_step("remove-member", "etcd-leader"), _step("remove-member", "etcd-leader")]
+        return [*removals, *self._join(as_learner=self._random.random() < 0.5)]
 
     def _move_leader(self) -> list[Step]:
         return [_step("move-leader", node) for node in (self._first, self._second, self._first)]
 
     def _hand_over(self) -> list[Step]:
-        return [*self._move_leader()[:2], _step("remove-member", self._first), *self._join()]
+        return [*self._move_leader()[:2], _step("remove-member", self._first), *self._join(as_learner=True)]
 
     def _force(self) -> list[Step]:
-        return [_step("force-new-cluster", self._first), *self._join()]
+        return [_step("force-new-cluster", self._first), *self._join(as_learner=self._random.random() < 0.5)]
 
     def _restore(self) -> list[Step]:
         return [
