@@ -35,7 +35,7 @@ RUNS: dict[str, dict[str, object]] = {
     MEASURED: {"programs": "real", "rounds": 3, "full_rounds": 3},
     SIMULATED: {"world": "sim", "timings": "upstream", "rounds": 3, "full_rounds": 3},
     REMEDIES: {"rounds": 3},
-    REPAIRS: {"programs": "real", "timings": "fast", "rounds": 1},
+    REPAIRS: {"world": "sim", "timings": "fast", "rounds": 1},
     "api": {},
     "bring-up": {"rounds": 3},
     "checker": {"rounds": 3},
@@ -109,7 +109,7 @@ def publish_comparison(name: str, run: Path) -> None:
     result = complete_rounds(msgspec.json.decode((run / comparison.RESULT).read_bytes(), type=ComparisonResult))
     if result is None:
         sys.exit(f"{run} has no complete round")
-    if result.name != SOURCES[name] or comparison.is_real(result) == (name == SIMULATED):
+    if result.name != SOURCES[name] or comparison.is_real(result) == (RUNS[name].get("world") == "sim"):
         sys.exit(f"{run} is not the comparison {name!r}: it has another benchmark or other programs")
     data = Path("docs", "comparisons", name, comparison.RESULT)
     file, full_rounds = data.with_suffix(".yaml"), len({one.round for one in result.runs if not one.is_short})

@@ -12,6 +12,8 @@ _LOST_LEASE = re.compile(r"LostLeaseError|FencedError|[Ll]eaderelection lost")
 _NO_API_SERVER = re.compile(r"failed to wait for apiserver being healthy|unable to load configmap based")
 _NO_ETCD = re.compile(r"etcd did not serve at the start|error creating storage factory: context deadline exceeded")
 _FAILED_HOOK = re.compile(r'PostStartHook \\?"[^"]+" failed')
+_REMOVED_PANIC = "panic: failed to find local ID in cluster members"
+"""etcd 3.5 ends like this if a request arrives just after it has applied its own removal."""
 _ETCD_ERROR = re.compile(r"etcdserver: |retrying of unary invoker failed")
 
 
@@ -43,7 +45,7 @@ def cause_in(end: ProcessExit, log: str, kubelet_log: str) -> str:
         return FAILED_PROBE
     if end.code is None:
         return ""
-    if end.name == "etcd" and etcd.REMOVED in log:
+    if end.name == "etcd" and (etcd.REMOVED in log or _REMOVED_PANIC in log):
         return REMOVED
     if _NO_ETCD.search(log) or (_FAILED_HOOK.search(log) and _ETCD_ERROR.search(log)):
         return NO_ETCD

@@ -18,7 +18,7 @@ from ha.cli.parser import parser
 @pytest.mark.parametrize(
     ("function", "words", "only_in_command"),
     [
-        (ha.run, ["run", "x"], {"repeat", "verbose"}),
+        (ha.run, ["run", "x"], {"repeat", "cluster", "verbose"}),
         (ha.up, ["up", "x"], set()),
         (ha.Cluster.inject, ["chaos", "kill", "x"], {"name", "list", "detach", "undo"}),
     ],

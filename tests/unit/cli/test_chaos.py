@@ -13,9 +13,9 @@ from ha.spec.load import load_topology
 @pytest.fixture(autouse=True)
 def _cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     shape = load_topology("stacked-3")
-    monkeypatch.setattr(
-        chaos, "running_cluster", lambda _name: SimpleNamespace(token="t", shape=shape, chaos="127.0.0.1:1")
-    )
+    nodes = [SimpleNamespace(name=name) for name in shape.node_roles]
+    state = SimpleNamespace(token="t", shape=shape, nodes=nodes, chaos="127.0.0.1:1")
+    monkeypatch.setattr(chaos, "running_cluster", lambda _name: state)
 
 
 def test_unknown_target_suggests_the_nearest(capsys: pytest.CaptureFixture[str]) -> None:

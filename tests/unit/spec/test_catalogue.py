@@ -68,7 +68,7 @@ def test_an_experiment_is_tuned_and_leaves_time_to_recover_from_the_last_fault(n
     spec = experiment(name)
     assert spec.tuned_for == "fast"
     for fault in spec.faults:
-        if fault.fault not in INSTANT:
+        if fault.fault not in INSTANT and not fault.is_permanent:
             assert fault.for_s is not None
             assert spec.duration_s - fault.at_s - fault.for_s >= 2
 
