@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from ha.check.exits import FAILED_PROBE, LOST_LEASE, NO_ETCD
+from ha.check.exits import FAILED_PROBE, LOST_LEASE, NO_ETCD, REMOVED
 from ha.cluster.exit_causes import cause_in
 from ha.cluster.probes import probes
 from ha.spec.timings import FAST, UPSTREAM
@@ -48,3 +48,8 @@ _RESTART = "restarting container container=ab12_{}_0 reason='failed liveness pro
 )
 def test_cause_of_an_exit_is_what_the_logs_show(code: int | None, log: str, kubelet_log: str, cause: str) -> None:
     assert cause_in(ProcessExit("kube-apiserver", 7, code, 9 if code is None else None), log, kubelet_log) == cause
+
+
+def test_the_panic_of_a_removed_member_is_no_crash() -> None:
+    log = "panic: failed to find local ID in cluster members"
+    assert cause_in(ProcessExit("etcd", 7, 2, None), log, "") == REMOVED
