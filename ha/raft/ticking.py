@@ -75,9 +75,11 @@ class TickingCore(RaftCore):
         self.now -= self._lost_s
 
     def next_deadline(self) -> float:
-        if not self._peers:
-            return super().next_deadline()
-        due = min(super().next_deadline(), self._quorum_check_at, self.now + _STALL_TICKS * self._timing.heartbeat_s)
+        due = super().next_deadline()
+        if self._peers:
+            due = min(due, self._quorum_check_at, self.now + _STALL_TICKS * self._timing.heartbeat_s)
+        elif not self._lost_s:
+            return due
         return due + self._lost_s + _ROUNDING_S
 
     def _after_ticks(self, ticks: int) -> float:
