@@ -106,6 +106,8 @@ class StepRunner:
                 progress.evidence = await self._perform(step, progress)
             except* StepFailedError as group:
                 refusals = _leaves(group)
+            except* (KeyError, IndexError):
+                raise  # our bug. As a LookupError it would be blamed on the procedure
             except* _WORLD_ERRORS as group:
                 errors = _leaves(group)
         if limit.cancelled_caught:

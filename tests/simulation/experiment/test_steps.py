@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from ha.cluster.system import KUBERNETES
+from ha.experiment.services import Services
 from ha.experiment.simulation import run_scenario
 from ha.history import FaultEvent, PhaseEvent, StepEvent
 from ha.history.result import Run
@@ -91,3 +92,9 @@ def test_a_step_that_fails_or_hangs_ends_the_run(tmp_path: Path, steps: str, out
     assert run.result.verdict == "fail"
     assert words in run.result.reason
     assert _phase_s(run, "down") < 15
+
+
+def test_a_bug_of_the_testbed_is_no_failure_of_the_procedure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Services, "stop", lambda *_: {}["missing"])
+    with pytest.RaisesGroup(KeyError, flatten_subgroups=True, allow_unwrapped=True):
+        _run(tmp_path, "{step: stop, target: etcd-1}")
