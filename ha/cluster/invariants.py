@@ -21,6 +21,7 @@ from ha.check import (
 )
 from ha.check.checker import Checker, CheckResult, RecordedRun, in_epochs
 from ha.check.epochs import Epoch
+from ha.check.store_facts import shows_current_state
 from ha.check.violation import Violation
 from ha.check.virtual_ip import check_virtual_ip
 from ha.cluster.engines import BALANCERS
@@ -60,11 +61,15 @@ def _watches(run: RecordedRun) -> Iterator[CheckResult]:
 
 
 def _abandoned_history(run: RecordedRun) -> Iterator[CheckResult]:
-    if run.epochs[1:]:
-        found = abandoned.violations(run.epochs, run.operations, run.watches, run.events)
-        unproven = "" if run.is_recovered else _NOT_OBSERVED
-        invariant = "after the repair no cache, member or watch serves the abandoned history"
-        yield CheckResult("abandoned-history", invariant, found, unproven)
+    if not run.epochs[1:]:
+        return
+    invariant = "after the repair no cache, member or watch serves the abandoned history"
+    expected = run.scenario.experiment.expect.expected_violation
+    found = abandoned.violations(run.epochs, run.operations, run.watches, run.events)
+    if found or _api_servers(run) or run.watches or not all(map(shows_current_state, run.epochs[-1].facts.operations)):
+        yield CheckResult("abandoned-history", invariant, found, "" if run.is_recovered else _NOT_OBSERVED)
+    elif expected is not None and expected.by == "abandoned-history":
+        yield CheckResult("abandoned-history", invariant, [], "no workload could show it: add one of type watch")
 
 
 def _members(run: RecordedRun) -> Iterator[CheckResult]:
@@ -127,7 +132,8 @@ def _control_plane(run: RecordedRun) -> Iterator[CheckResult]:
     if has_budgets or any(workload.type == "eviction" for workload in run.scenario.experiment.workloads):
         unproven = "" if has_budgets else "no Pod with a disruption budget was evicted"
         found = pods.exceeded_budgets(by_epoch[0])  # a rollback undoes evictions, so later ones cannot be counted
-        yield CheckResult("pods", "evictions respect the disruption budget", found, unproven)
+        until = " until the first rollback" if by_epoch[1:] else ""
+        yield CheckResult("pods", f"evictions respect the disruption budget{until}", found, unproven)
 
 
 def _routing(run: RecordedRun) -> Iterator[CheckResult]:

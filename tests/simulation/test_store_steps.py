@@ -10,7 +10,7 @@ from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history import StepEvent
 from ha.history.result import Result
-from ha.spec import Experiment, MutantName, Scenario, Target, Workload
+from ha.spec import Conviction, Expect, Experiment, MutantName, Scenario, Target, Workload
 from ha.spec.engine_fields import EtcdSettings
 from ha.spec.load import load_topology
 from ha.spec.steps import Step
@@ -28,7 +28,9 @@ _RESTART = Step(step="restart", target=replace(_FIRST, component="etcd"), after_
 _DEFRAGMENT = Step(step="defragment", target=_ALL, after_s=0.5)
 
 
-def _run(workload: Workload, steps: list[Step], mutant: MutantName | None = None) -> tuple[Result, list[StepEvent]]:
+def _run(
+    workload: Workload, steps: list[Step], mutant: MutantName | None = None, violation: Conviction | None = None
+) -> tuple[Result, list[StepEvent]]:
     experiment = Experiment(
         name="e",
         claim="c",
@@ -40,6 +42,7 @@ def _run(workload: Workload, steps: list[Step], mutant: MutantName | None = None
         etcd=EtcdSettings(quota_bytes=500_000),
         observe_s=0.2,
         internals=["monitors"],
+        expect=Expect(violation=violation),
     )
     scenario = Scenario(name="s", topology=_ETCD, experiment=experiment, world="sim", mutant=mutant)
     run = run_scenario(KUBERNETES, scenario, seed=1)[0]
@@ -52,11 +55,17 @@ def test_a_restore_loses_only_the_writes_since_its_snapshot(restore: Step) -> No
     assert result.verdict == "pass", result.reason
     assert result.repair is not None
     assert result.repair.loss is not None
+    assert "abandoned-history" not in [claim.checker for claim in result.claims]  # puts cannot show it
     (rollback,) = result.repair.rollbacks
     assert [one["revision"] for one in save.evidence.values()] == [rollback.kept_revision]  # type: ignore[index]
     assert min(write.revision for write in result.repair.loss.shown) == rollback.kept_revision + 1
     revision = rollback.kept_revision + (restore.bump_revision or 0)
     assert restored.evidence["new cluster"] == {"members": _ETCD.names("etcd"), "revision": revision}
+
+
+def test_an_abandoned_history_that_no_workload_can_show_is_inconclusive() -> None:
+    result, _ = _run(_PUT, [_SAVE, _RESTORE], violation=Conviction(by="abandoned-history"))
+    assert result.verdict == "inconclusive", result.reason
 
 
 def test_a_snapshot_of_an_abandoned_history_can_be_restored() -> None:
