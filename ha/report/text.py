@@ -179,9 +179,9 @@ def percent(share: float) -> str:
 
 
 def operations(result: Result) -> list[tuple[str, OperationCounts]]:
-    """Each group with its counts, in the order of reports. A user's system may have no reads."""
+    """Each group with its counts, in the order of reports. A load may have no reads."""
     found = [(group, result.operations[group]) for group in GROUPS if group in result.operations]
-    return [(group, one) for group, one in found if result.system is None or one.ok or one.fail or one.info]
+    return [(group, one) for group, one in found if one.ok or one.fail or one.info or group == "write"]
 
 
 def arrivals(by_workload: Mapping[str, ArrivalCounts]) -> str:
@@ -232,7 +232,7 @@ def phase_row(phase: str, recoveries: Sequence[Recovery]) -> PhaseRow | None:
     for one in recoveries:
         if phase in one.not_reached:
             watched_s = one.watched_s.get(phase)
-            return PhaseRow(phase, None, NOT_REACHED if watched_s is None else f"not within {seconds(watched_s)}")
+            return PhaseRow(phase, None, f"not within {seconds(watched_s)}" if watched_s else NOT_REACHED)
     for one in recoveries:
         if phase in one.not_observed:
             return PhaseRow(phase, None, one.not_observed[phase])

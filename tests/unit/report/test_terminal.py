@@ -8,6 +8,7 @@ from ha.history.result import (
     Claim,
     Degradation,
     DegradedWindow,
+    Recovery,
     Result,
     Run,
     Unavailability,
@@ -137,3 +138,8 @@ def test_every_verdict_has_a_sign(verdict: str) -> None:
 def test_skipped_and_late_requests_are_counted() -> None:
     half = ArrivalCounts(rate_per_s=100, due=500, taken=275, late=270, lateness_max_s=2.2)
     assert text.arrivals({"create": half}) == ("275 requests, 100/s (open loop), 225 skipped, 270 late (max 2.20 s)")
+
+
+def test_a_phase_that_was_never_watched_has_no_time() -> None:
+    never = Recovery(fault=0, target="t", phases_s={}, not_reached=["raft_election"], watched_s={"raft_election": 0.0})
+    assert text.phase_row("raft_election", [never]) == ("raft_election", None, text.NOT_REACHED)
