@@ -81,6 +81,7 @@ class Observations:
         self.membership = Membership(unused, (node.name for node in self.nodes if "etcd" in node.components))
         self.steps: list[StepBegin | StepEvent] = []
         """The latest event of each step."""
+        self.rollback_count = 0
         self.stopped: set[str] = set()
         """The nodes and each ``node/process`` that a step keeps down."""
         self._started_s: dict[str, float] = {}
@@ -186,6 +187,8 @@ class Observations:
             self._member_lists.append(event)
         elif isinstance(event, StepBegin | StepEvent):
             self.steps = [*(one for one in self.steps if one.index != event.index), event]
+        else:
+            self.rollback_count += 1
         if not isinstance(event, StepEvent) or event.outcome != "ok":
             return
         if event.step == "stop":

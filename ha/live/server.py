@@ -138,6 +138,8 @@ class Server:
         self._probe = probe
         self._nursery: trio.Nursery
         self._pages = 0
+        self._has_step = False
+        """A page has asked for a step, whose events may not have arrived yet."""
         self._opened = trio.Event()
         self._parts: dict[str, Markup] = {}
         self._rendered = trio.Event()
@@ -286,10 +288,17 @@ class Server:
     def _begin_step(self, action: steps.Action, faults: ManualFaults) -> Response:
         if (problem := steps.problem(self._topology, action)) is not None:
             return _text(400, problem)
-        if self._seen.running_step is not None:
+        if self._has_step or self._seen.running_step is not None:
             return _text(409, "another step is running")
-        self._nursery.start_soon(faults.steps(self._topology).run, action.as_step())
+        self._has_step = True
+        self._nursery.start_soon(self._run_step, action, faults)
         return Response(202)
+
+    async def _run_step(self, action: steps.Action, faults: ManualFaults) -> None:
+        try:
+            await faults.steps(self._topology).run(action.as_step())
+        finally:
+            self._has_step = False
 
     async def _panel(self, request: Request) -> Response:
         query = request.query

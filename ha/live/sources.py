@@ -148,8 +148,8 @@ async def _run_clients(
     seen: Observations,
     now_s: Callable[[], float],
 ) -> None:
-    """Run the clients until cancelled. Raises NotSetUpError if the cluster does not serve them."""
-    begin_s = inf
+    """Run the clients until a rollback, which may remove their objects. Raises NotSetUpError if they cannot start."""
+    begin_s, rollback_count = inf, seen.rollback_count
 
     def record(operation: Operation) -> None:
         if operation.invoked_s >= begin_s:  # requests that failed before kube-proxy knew the Service are no outage
@@ -168,4 +168,5 @@ async def _run_clients(
     begin_s = now_s()
     seen.outstanding = lambda: load.outstanding
     async with load.running(partial(_AdaptiveArrivals, faults)):
-        await trio.sleep_forever()
+        while seen.rollback_count == rollback_count or seen.running_step is not None:
+            await faults.changes.park()

@@ -29,10 +29,12 @@ class Faults:
     async def run(self, fault: Fault) -> None:
         self.found.append(fault)
 
+    def steps(self, _: object) -> Faults:
+        return self
 
-async def send(request: Request, *, owned: bool = True) -> tuple[int, list[Fault]]:
-    faults = Faults()
-    server = Server(
+
+def _server(faults: Faults, *, owned: bool = True) -> Server:
+    return Server(
         stacked(),
         observed(1.0),
         title="stacked-3",
@@ -42,10 +44,22 @@ async def send(request: Request, *, owned: bool = True) -> tuple[int, list[Fault
         faults=cast(ManualFaults, faults) if owned else None,
         token="secret" if owned else None,
     )
+
+
+async def send(request: Request, *, owned: bool = True) -> tuple[int, list[Fault]]:
+    faults = Faults()
+    server = _server(faults, owned=owned)
     async with trio.open_nursery() as server._nursery:
         response = await server._handle(request)
     assert isinstance(response, Response)
     return response.status, faults.found
+
+
+async def test_a_double_click_runs_one_step() -> None:
+    server, click = _server(Faults()), Request("POST", "/steps", OWNER, b'{"step": "compact"}')
+    for _ in range(2):
+        async with trio.open_nursery() as server._nursery:
+            assert [(await server._handle(click)).status for _ in range(2)] == [202, 409]
 
 
 async def test_owner_injects_a_fault() -> None:
