@@ -81,7 +81,7 @@ def test_a_forced_cluster_keeps_the_revision_of_its_member_and_is_not_forced_aga
 
 def test_a_leader_that_crashed_is_forced_without_its_uncommitted_entries(tmp_path: Path) -> None:
     faults = "{fault: partition, target: etcd-1, at: 600ms, for: 1300ms},"
-        "{fault: kill, target: etcd-1, at: 1600ms, for: 300ms}"
+    faults += "{fault: kill, target: etcd-1, at: 1600ms, for: 300ms}"
     run = _run(tmp_path, ["move-leader, target: etcd-1", "force-new-cluster, target: etcd-1, at: 1700ms"], faults)
     assert run.result.verdict == "pass", run.result.reason
     (rollback,) = [one for one in run.events if isinstance(one, Rollback)]
