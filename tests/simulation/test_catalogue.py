@@ -23,6 +23,8 @@ pytestmark = pytest.mark.catalogue
 
 EACH = os.environ.get("HA_TOPOLOGIES") == "all"
 RATES_PER_S_MAX = 24.0
+FULL_LOAD = {"move-virtual-ip", "silence-follower"}
+"""With fewer requests their limits cannot be measured, or a client notices its dead connection seconds later."""
 WITHOUT_PODS = {"register", "create", "lock", "store", "watch"}
 EXPERIMENTS = [
     (name, spec)
@@ -41,7 +43,7 @@ PAIRS = [
 def _with_light_load(spec: Scenario) -> Scenario:
     """The scenario with fewer requests and polls, which take most of the time of a simulation, and no idle workers."""
     experiment, topology = spec.experiment, spec.topology
-    if experiment.expect.conviction is not None or experiment.steps:
+    if experiment.expect.conviction is not None or experiment.steps or experiment.name in FULL_LOAD:
         return spec  # a bug or a loss needs the full load
     paced = [one for one in experiment.workloads if one.rate_per_s is not None and one.type != "deployment"]
     workloads = [
