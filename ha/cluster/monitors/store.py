@@ -96,23 +96,24 @@ class StoreMonitor(Monitor):
             self._report(f"revision {store.revision + 1} differs between {node} and another member")
 
     async def _check_range(self, call: Call[RangeResult], _service: object, request: RangeRequest) -> RangeResult:
-        newest = self._ledger.revision
+        epoch, newest = self._ledger.epoch, self._ledger.revision
         result = await call()
         if not request.serializable:
-            self._check_recent(result.revision, newest)
+            self._check_recent(result.revision, epoch, newest)
         if result != _expected_range(self._ledger, request, result.revision):
             self._report(f"{current_node()} returned a range that differs from the history of the store: {request}")
         return result
 
     async def _check_txn(self, call: Call[TxnResult], _service: object, request: TxnRequest) -> TxnResult:
-        newest = self._ledger.revision
+        epoch, newest = self._ledger.epoch, self._ledger.revision
         result = await call()
         if not all(op.request_range and op.request_range.serializable for op in (*request.success, *request.failure)):
-            self._check_recent(result.revision, newest)
+            self._check_recent(result.revision, epoch, newest)
         return result
 
-    def _check_recent(self, revision: int, newest: int) -> None:
-        if revision < newest and current_node() != self._forced:
+    def _check_recent(self, revision: int, epoch: int, newest: int) -> None:
+        """`epoch`, `newest`: those of the ledger when the request arrived. A later rollback may undo that revision."""
+        if revision < newest and epoch == self._ledger.epoch and current_node() != self._forced:
             self._report(f"{current_node()} served revision {revision}, but revision {newest} was already committed")
 
     # ---- snapshots and leases
