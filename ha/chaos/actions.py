@@ -179,7 +179,7 @@ async def _end_once(supervisor: Supervisor, victim: Victim, signalled: Awaitable
 
 
 async def _wait_running(supervisor: Supervisor, node: str, process: str) -> Evidence:
-    """Wait until a process runs again, unless another fault prevents that. Raises NotAttestedError."""
+    """Wait until a process runs again, unless another fault or a step prevents that. Raises NotAttestedError."""
     limit_s = 2 * supervisor.backoff_max_s + _START_S
     with trio.move_on_after(limit_s):
         while True:
@@ -187,6 +187,8 @@ async def _wait_running(supervisor: Supervisor, node: str, process: str) -> Evid
                 return {"running": {process: (await supervisor.world.wait_started(node, process)).pid}}
             if supervisor.is_held(node, process):
                 return {"still": "held by another fault"}
+            if supervisor.is_removed(node, process):
+                return {"still": "removed by a step"}
     raise NotAttestedError(f"{process} on {node} did not run again within {limit_s:g} s")
 
 

@@ -52,6 +52,9 @@ class ChangingCluster(Supervisor):
         """Report whether a node will not run without a step: it is lost, or was added and never started."""
         return node in self.lost or (node in self._off and not self.is_held(node, None) and self.plan.is_changeable)
 
+    def is_removed(self, node: str, process: str) -> bool:
+        return process in self._components[node] and process not in self._nodes[node].components
+
     def member_may_run(self, node: str) -> bool:
         """Report whether nothing keeps the member on a node from running now."""
         return self.is_on(node) and not self.is_held(node, "etcd")

@@ -218,6 +218,10 @@ class Supervisor:
         """Report whether it is certain that the system needs another step to become ready."""
         return False
 
+    def is_removed(self, node: str, process: str) -> bool:  # noqa: ARG002  (for systems that override it)
+        """Report whether a step has removed a component from its node."""
+        return False
+
     def is_stopped_by_step(self, node: str, process: str) -> bool:
         """Report whether a process stays down until a ``start`` step. The hold of a fault ends by itself."""
         return any((node, name) in self.stopped_by_step for name in (None, self.nodes[node].process, process))

@@ -141,3 +141,10 @@ def test_a_request_with_an_unknown_outcome_is_not_a_refusal(tmp_path: Path) -> N
     step = "remove-member, target: etcd-leader, at: 1s, refused: removing, timeout: 2500ms"
     run = _run(tmp_path, [step], "{fault: pause, target: etcd-followers, at: 990ms, for: forever}")
     assert [one.outcome for one in run.events if isinstance(one, StepEvent)] == ["timeout"]
+
+
+@pytest.mark.parametrize("fault", ["kill", "stop"])
+def test_the_undo_of_a_fault_does_not_wait_for_a_removed_member(tmp_path: Path, fault: str) -> None:
+    faults = f"{{fault: {fault}, target: {{select: etcd-2, component: etcd}}, at: 500ms, for: 1s}}"
+    run = _run(tmp_path, ["remove-member, target: etcd-2, at: 500ms"], faults)
+    assert run.result.verdict == "pass", run.result.reason
