@@ -47,6 +47,10 @@ class Etcd(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             "`ha install`, else `etcd` on the PATH, else that of the extra `etcd`."
         ),
     ] = None
+    version: Annotated[
+        str | None,
+        Meta(description='engine etcd: the version, in quotes: "3.5" or "3.5.1". Default: any.'),
+    ] = None
     reads: Annotated[
         Reads,
         Meta(

@@ -68,6 +68,7 @@ def _check_engines(spec: Topology, report: Report) -> None:
         allowed = "several control-plane nodes, a node of role load-balancer, or engine: embedded"
         report("load_balancer.engine", f"{spec.name!r} has no load balancer", allowed=allowed)
     _check_control_plane(spec, report)
+    _check_versions(spec, report)
     _check_extra_args(spec, report)
     for field in ("etcd", "load_balancer", "virtual_ip"):
         if getattr(spec, field).binary is not None and not (engine := engine_of(spec, field)).is_real:
@@ -89,8 +90,15 @@ def _check_control_plane(spec: Topology, report: Report) -> None:
         report("network", "the real API server rejects loopback addresses", allowed="namespaces")
     if spec.insecure:
         report("security", "the real API server serves only TLS", allowed="tls")
-    if chosen.version is not None and not re.fullmatch(r"v?\d+\.\d+(\.\d+)?", chosen.version):
-        report("control_plane.version", f"found {chosen.version!r}", allowed='a version such as "1.34" or "1.34.3"')
+
+
+def _check_versions(spec: Topology, report: Report) -> None:
+    for field, examples in (("control_plane", '"1.34" or "1.34.3"'), ("etcd", '"3.5" or "3.5.1"')):
+        version = getattr(spec, field).version
+        if version is not None and not re.fullmatch(r"v?\d+\.\d+(\.\d+)?", version):
+            report(f"{field}.version", f"found {version!r}", allowed=f"a version such as {examples}")
+    if spec.etcd.version is not None and not (engine := engine_of(spec, "etcd")).is_real:
+        report("etcd.version", f"the engine {engine.name} has none", allowed="engine: etcd, or no version")
 
 
 def _check_extra_args(spec: Topology, report: Report) -> None:

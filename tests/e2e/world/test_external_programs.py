@@ -75,6 +75,14 @@ def test_the_order_is_the_given_binary_the_cache_the_path_and_the_extra(
         path.unlink()
 
 
+def test_the_version_selects_an_old_etcd(cache: Path, tmp_path: Path) -> None:
+    executable(cache / "etcd/3.5.16/bin/etcd", "etcd Version: 3.5.16")
+    with pytest.raises(SpecError, match=r"etcd\.version: .* no etcd 3\.5\.1, only 3\.5\.16"):
+        locate_programs(load_topology("etcd-3-old"), "t.yaml")
+    old = executable(tmp_path / "path/etcd", "etcd Version: 3.5.1")
+    assert locate_programs(load_topology("etcd-3-old"), "t.yaml").etcd.binary == old
+
+
 @pytest.mark.parametrize(
     ("wanted", "found"), [(None, "1.34.10"), ("1.34", "1.34.10"), ("v1.34.1", "1.34.1"), ("1.35", "1.35.0")]
 )

@@ -150,6 +150,7 @@ FIELDS: dict[str, list[str]] = {
     "topology-is-an-experiment": ["topologies[0]"],
     "topology-unknown": ["topologies[0]"],
     "two-documents": [ROOT],
+    "version-without-real-etcd": ["etcd.version"],
     "virtual-ip-intervals": ["virtual_ip.advert_interval", "virtual_ip.garp_refresh"],
     "virtual-ip-keepalived-on-loopback": ["network"],
     "virtual-ip-of-one-load-balancer": ["virtual_ip"],
