@@ -172,9 +172,9 @@ class Supervisor:
                     nursery.start_soon(self._restart, node)
 
     async def _restart(self, node: str) -> None:
-        spec = self.nodes[node]
         await trio.sleep(self._backoff_s)
         running = {process.name for process in await self.world.processes(node)}
+        spec = self.nodes[node]  # only now: a step may have changed it during the back-off
         if node not in self._off and spec.process not in running:
             with suppress(ValueError):  # a fault keeps it down, or another boot has started it meanwhile
                 await self.world.boot(node, spec.process, spec.program, spec.config)
