@@ -39,7 +39,9 @@ def test_any_scenario_survives_a_round_trip(tmp_path: Path, spec: Scenario, comm
 
 @pytest.mark.parametrize("name", [name for name, path in catalogue().items() if path.parent.name != "benchmarks"])
 def test_the_catalogue_survives_a_round_trip(tmp_path: Path, name: str) -> None:
-    spec = override(scenario(name), world="real" if catalogue()[name].parent.name == SYSTEMS else "sim", seed=7)
+    spec = scenario(name)
+    needs_processes = catalogue()[name].parent.name == SYSTEMS or spec.topology.etcd.engine == "etcd"
+    spec = override(spec, world="real" if needs_processes else "sim", seed=7)
     assert read_back(tmp_path, dump(spec)) == spec
 
 
