@@ -21,8 +21,8 @@ class Loopback(LoopbackNetwork):
         super().__init__("127.0.0.1")
         self.ports: dict[int, int] = {}
 
-    async def listen(self, port: int) -> Listener:
-        listener = await super().listen(0)
+    async def listen(self, port: int, *, virtual: bool = False) -> Listener:
+        listener = await super().listen(0, virtual=virtual)
         assert isinstance(listener, SocketListener)
         self.ports[port] = listener.socket.getsockname()[1]
         return listener
