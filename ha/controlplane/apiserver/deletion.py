@@ -100,7 +100,7 @@ class Deletion:
         if new == old or dry_run:
             return WriteResult(raw, current.revision, uid, deleted=new is None)
         if new is None:
-            writes = [Write(current.key, None), *(Write(c, None) for c in strategy.claims(old))]
+            writes = [Write(one, None) for one in (current.key, *strategy.claims(old), *strategy.deleted_with(old))]
         else:
             writes = [Write(current.key, raw), *self._registry.collector_writes(new)]
         commit = await self._store.commit([Check(current.key, current.revision)], writes)

@@ -364,7 +364,7 @@ class Registry:
         old_claims, new_claims = strategy.claims(old), strategy.claims(new)
         checks = [Check(current.key, current.revision)]
         if _is_removable(strategy, new, old):
-            writes = [Write(current.key, None), *(Write(c, None) for c in old_claims)]
+            writes = [Write(one, None) for one in (current.key, *old_claims, *strategy.deleted_with(old))]
             return _Update(raw, uid, writes, checks, deletes=True)
         if raw == before or orjson.loads(raw) == orjson.loads(before):
             return _Update(before, uid)

@@ -62,6 +62,8 @@ class Strategy:
     """Choose unique values. Called again if another object holds one of them."""
     claims: Callable[[Object], list[str]] = lambda _obj: []
     """Return a store key for each unique value. The key exists as long as the object holds the value."""
+    deleted_with: Callable[[Object], list[str]] = lambda _obj: []
+    """Return the store keys of other objects that are deleted together with this one."""
     claim_error: Callable[[str], Cause] = lambda claim: Cause.duplicate("spec", claim)
     """Return the error for a value that another object holds."""
 

@@ -16,6 +16,7 @@ from typing import TypeAlias
 
 from ha.controlplane.manager import Controller, Key
 from ha.kube.conditions import condition_status
+from ha.kube.errors import Tolerating
 from ha.kube.kinds import ENDPOINT_SLICE, ENDPOINTS, POD, SERVICE, Kind, Object
 from ha.kube.meta import annotations_of, is_deleting, labels_of, object_key, owner_reference
 
@@ -77,9 +78,7 @@ class EndpointsController(Controller):
         service = self._informers[SERVICE].get(namespace, name)
         shown = self._informers[ENDPOINTS].get(namespace, name)
         if service is None:
-            # Endpoints with this annotation belong to a leader election.
-            if shown is not None and _LEADER not in annotations_of(shown):
-                await self._delete(ENDPOINTS, shown)
+            await self._delete_leftover(namespace, name)
             return
         if not service["spec"].get("selector") or _is_alias(service) or is_deleting(service):
             return
@@ -92,6 +91,13 @@ class EndpointsController(Controller):
         elif (shown.get("subsets") or []) != subsets or labels_of(shown) != labels:
             changed = {**shown, "subsets": subsets, "metadata": {**shown["metadata"], "labels": labels}}
             await self._client.update(ENDPOINTS, changed)
+
+    async def _delete_leftover(self, namespace: str, name: str) -> None:
+        """The API server deletes Endpoints with their Service, but this controller may just have created them again."""
+        with Tolerating(404):
+            stored = await self._client.get(ENDPOINTS, name, namespace)
+            if _LEADER not in annotations_of(stored):  # those belong to a leader election
+                await self._delete(ENDPOINTS, stored)
 
 
 class EndpointSliceController(Controller):

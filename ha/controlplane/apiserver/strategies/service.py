@@ -19,6 +19,7 @@ from ha.controlplane.apiserver.strategy import Fields, Strategy
 from ha.controlplane.apiserver.validation import check_ip, check_labels, check_name
 from ha.kube.errors import Cause
 from ha.kube.kinds import ENDPOINT_SLICE, ENDPOINTS, SERVICE, Object
+from ha.kube.meta import object_key
 from ha.world import Random
 
 _TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
@@ -64,6 +65,7 @@ def services(cidr: str, random: Random) -> Strategy:
         allocate=allocate,
         claims=_claims,
         claim_error=_claim_error,
+        deleted_with=lambda service: [ENDPOINTS.key(*object_key(service))],  # no controller may be active
         allow_create_on_update=True,
         returns_deleted=True,
     )
