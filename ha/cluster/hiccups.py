@@ -1,9 +1,9 @@
-"""Delays watch events and store reads, and loses responses to writes, inside a simulation.
+"""Delays watch events and store reads, and loses writes or their responses, inside a simulation.
 
 Faults hit a whole link or process, so they rarely delay a cache while requests still succeed. But most code for stale
 caches and unknown outcomes runs only then. Every hiccup is legal: a slow or broken connection has the same effect.
 
-Writes of Leases lose no response, so that a hiccup alone never causes a takeover.
+Writes of Leases are never lost, so that a hiccup alone never causes a takeover.
 """
 # ruff: noqa: ANN401  (the wrappers pass all arguments on)
 
@@ -12,12 +12,14 @@ from __future__ import annotations
 from base64 import b64encode
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
-from functools import cache
+from functools import cache, partial
+from math import inf
 from typing import Any
 
 import trio
 
 from ha.controlplane.apiserver.reading import Reader
+from ha.controlplane.controller_manager import pod_owner
 from ha.etcd.client_watch import WatchReader
 from ha.etcd.endpoints import Endpoint, UnresponsiveError
 from ha.http import ConnectionLost, RequestTimeout
@@ -31,6 +33,9 @@ _DELAY_MAX_S = 0.1
 _CACHE_WAIT_S = 0.02
 """How long a list waits for the watch cache. Some delays are longer."""
 _LOST_SHARE = 0.04
+"""A third of them lose the request."""
+_EXPECTATION_S = 1.0
+"""How long a controller waits for a Pod whose creation may have been lost."""
 _LEASES = b64encode(b"/registry/lease")
 
 
@@ -52,25 +57,35 @@ def hiccups(open_stream: Callable[[], Random]) -> AbstractContextManager[None]:
         return receive_late
 
     async def call_store(self: Endpoint, method: str, path: str, body: bytes, **options: Any) -> object:
-        response = await request_store(self, method, path, body, **options)
+        send = partial(request_store, self, method, path, body, **options)
+        if path == "/v3/kv/txn" and _LEASES not in body:
+            is_probed = options["timeout_s"] < inf  # the client of upstream never declares a member dead
+            return await _lose(random(), send, [ConnectionLost, RequestTimeout, *[UnresponsiveError] * is_probed])
+        response = await send()
         if path == "/v3/kv/range":
             await delay()
-        elif path == "/v3/kv/txn" and _LEASES not in body and random().random() < _LOST_SHARE:
-            raise random().choice([ConnectionLost, RequestTimeout, UnresponsiveError])("the response was lost")
         return response
 
     async def call_api(self: KubeClient, method: str, path: str, *arguments: Any, **options: Any) -> object:
-        response = await request_api(self, method, path, *arguments, **options)
-        if method != "GET" and "/leases" not in path and current_node() and random().random() < _LOST_SHARE:
-            raise ConnectionLost("the response was lost")
-        return response
+        send = partial(request_api, self, method, path, *arguments, **options)
+        is_safe = method == "GET" or "/leases" in path or not current_node()
+        return await (send() if is_safe else _lose(random(), send, [ConnectionLost]))
 
     return patched(
         [
             (Watch, "__anext__", delayed(Watch.__anext__)),
             (WatchReader, "__anext__", delayed(WatchReader.__anext__)),
             (Reader, "__init__", lambda *arguments, **_: init_reader(*arguments, wait_s=_CACHE_WAIT_S)),
+            (pod_owner, "_EXPECTATION_TIMEOUT_S", _EXPECTATION_S),
             (Endpoint, "request", call_store),
             (KubeClient, "_call", call_api),
         ]
     )
+
+
+async def _lose(random: Random, send: Callable[[], Awaitable[object]], errors: list[type[Exception]]) -> object:
+    draw = random.random()
+    response = None if draw < _LOST_SHARE / 3 else await send()
+    if draw < _LOST_SHARE:
+        raise random.choice(errors)("the request or its response was lost")
+    return response

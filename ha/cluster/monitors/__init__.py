@@ -15,6 +15,7 @@ from contextlib import ExitStack, contextmanager
 from ha.cluster.monitors.api import ApiMonitor
 from ha.cluster.monitors.backups import BackupMonitor
 from ha.cluster.monitors.base import RareState
+from ha.cluster.monitors.conduct import ConductMonitor
 from ha.cluster.monitors.controllers import ControllerMonitor
 from ha.cluster.monitors.failover import BalancerMonitor, TakeoverMonitor
 from ha.cluster.monitors.ledger import Ledger
@@ -39,6 +40,7 @@ _MONITORS = (
     SchedulerMonitor,
     ControllerMonitor,
     NodeMonitor,
+    ConductMonitor,
 )
 
 

@@ -15,8 +15,9 @@ import trio
 
 from ha.cluster.monitors.base import Call, LedgerMonitor, Patch, T, around, before
 from ha.cluster.monitors.ledger import Ledger, object_of
+from ha.controlplane.controller_manager import pod_owner
 from ha.controlplane.controller_manager.node_lifecycle import NodeLifecycleController
-from ha.controlplane.controller_manager.pod_owner import _EXPECTATION_TIMEOUT_S, PodOwnerController
+from ha.controlplane.controller_manager.pod_owner import PodOwnerController
 from ha.controlplane.controller_manager.replica_set import ReplicaSetController
 from ha.controlplane.controller_manager.taint_eviction import TaintEvictionController
 from ha.controlplane.manager import Controller, Manager
@@ -83,7 +84,7 @@ class ControllerMonitor(LedgerMonitor):
             return
         created_s, now_s = self._created_s[controller._client], trio.current_time()
         known = {object_key(pod) for pod in controller._informers[POD].objects.values() if _is_replica(pod, owner)}
-        known |= {key for key, at_s in created_s.items() if now_s - at_s < _EXPECTATION_TIMEOUT_S}
+        known |= {key for key, at_s in created_s.items() if now_s - at_s < pod_owner._EXPECTATION_TIMEOUT_S}
         stored = [object_of(kv) for key in known if (kv := self._ledger.get(POD.key(*key).encode()))]
         deleted = controller._expectations._deletions.get(uid_of(owner), {})
         count = len(new) + sum(_is_replica(pod, owner) and uid_of(pod) not in deleted for pod in stored)
