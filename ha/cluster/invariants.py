@@ -20,6 +20,7 @@ from ha.check import (
     watch_guarantees,
 )
 from ha.check.checker import Checker, CheckResult, RecordedRun, in_epochs
+from ha.check.chores import check_chores
 from ha.check.epochs import Epoch
 from ha.check.store_facts import shows_current_state
 from ha.check.violation import Violation
@@ -156,6 +157,7 @@ CHECKERS: Sequence[Checker] = (
     _members,
     _control_plane,
     _routing,
+    check_chores,
     check_virtual_ip,
 )
 

@@ -53,7 +53,7 @@ _HICCUP_S = 2.0
 """How long a healthy machine may delay the clients."""
 _LATE_TIMER_S = 0.25
 """We do not know the timers of a user's system. Few would work if they were this late."""
-_UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", "churn", "query", "watch")
+_UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", "churn", "chores", "query", "watch")
 """Types of workloads that record no operations, or only long ones. Their pauses are no sign of idle clients."""
 
 

@@ -159,6 +159,7 @@ class _Run:
                     host=load_host,
                     record=record.operation,
                     record_watch=record.watch,
+                    record_event=record.event,
                     now_s=record.now_s,
                     timeout_s=self._timeout_s,
                 )

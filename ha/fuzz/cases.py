@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from ha.fuzz.paths import Path, Step
 from ha.fuzz.repairs import MEMBERS_MIN, with_repair
-from ha.fuzz.shapes import SOON_COMPACTED, draw_topology, pick, unit_s
-from ha.fuzz.tasks import CYCLE, Space
+from ha.fuzz.shapes import SOON_COMPACTED, chores_topology, draw_topology, pick, unit_s
+from ha.fuzz.tasks import BROAD, CHORES, CONTROL_PLANE, CYCLE, REPAIR, Space
 from ha.spec import Experiment, Internal, Scenario, Topology, Workload
 from ha.spec.engines import engine_of
 from ha.spec.vocabulary import Behaviour
@@ -30,15 +30,21 @@ _OBSERVE_S = 0.5
 
 def is_store_alone(space: Space, seed: int) -> bool:
     """Report whether the cluster of a seed lacks a control plane."""
-    return space.topology.store_alone or (seed + 1) % CYCLE != 0
+    return space.topology.store_alone or seed % CYCLE not in (CHORES, CONTROL_PLANE)
+
+
+def has_chores(space: Space, seed: int) -> bool:
+    return seed % CYCLE == CHORES and not space.topology.store_alone and space.repairs != "always"
 
 
 def draw_root(space: Space, seed: int) -> Path:
     """Return the root of a seed's tree: a cluster, its clients, and one step without faults."""
+    if has_chores(space, seed):
+        return _chores_root(space, seed)
     random = Random(f"{seed}/past")
     alone = is_store_alone(space, seed)
     topology = replace(draw_topology(random, space.topology, alone=alone), behaviour=_draw_behaviour(space, seed))
-    is_broad = seed % CYCLE == 0
+    is_broad = seed % CYCLE == BROAD
     if is_broad and alone:
         topology = replace(
             topology, etcd=replace(topology.etcd, snapshot_count=min(topology.etcd.snapshot_count, SOON_COMPACTED))
@@ -52,28 +58,46 @@ def draw_root(space: Space, seed: int) -> Path:
     internals: list[Internal] = ["monitors", "small-buffers"] if is_small else ["monitors"]
     if seed % 3:
         internals.append("hiccups")
-    experiment = Experiment(
-        name=f"fuzz-{seed}",
-        claim=_CLAIM,
-        topologies=[topology.name],
-        duration_s=unit_s(topology),
-        workloads=[_paced(workload, topology) for workload in workloads],
-        faults=[],
-        missed_faults="ignored",
-        observe_s=_OBSERVE_S,
-        internals=internals,
-    )
-    base = Scenario(
-        name=experiment.name, topology=topology, experiment=experiment, world="sim", seed=seed, mutant=space.mutant
-    )
+    base = _scenario(space, seed, topology, [_paced(workload, topology) for workload in workloads], internals)
     first = Step(seed=0, length_s=4 * unit_s(topology))
     if _has_repair(space, seed, topology):
         base = with_repair(Random(f"{seed}/repair"), base, first.length_s)
     return Path(base_scenario=base, steps=(first,))
 
 
+def _chores_root(space: Space, seed: int) -> Path:
+    """The root ends while the chores are under way. It has the other behaviour than the cycle's control plane."""
+    topology = chores_topology(space.topology)
+    is_hardened = _draw_behaviour(space, seed - CHORES + CONTROL_PLANE) == "upstream"
+    behaviour = _fixed_behaviour(space) or ("hardened" if is_hardened else "upstream")
+    workloads = [Workload(type="chores"), Workload(type="register", clients=3, rate_per_s=2.0, keys=1)]
+    internals: list[Internal] = ["monitors"] if seed % 4 else ["monitors", "hiccups"]
+    base = _scenario(space, seed, replace(topology, behaviour=behaviour), workloads, internals)
+    base = replace(base, experiment=replace(base.experiment, observe_s=4 * _OBSERVE_S))
+    return Path(base_scenario=base, steps=(Step(seed=0, length_s=Random(f"{seed}/past").randint(1, 20) / 4),))
+
+
+def _scenario(
+    space: Space, seed: int, topology: Topology, workloads: list[Workload], internals: list[Internal]
+) -> Scenario:
+    experiment = Experiment(
+        name=f"fuzz-{seed}",
+        claim=_CLAIM,
+        topologies=[topology.name],
+        duration_s=unit_s(topology),
+        workloads=workloads,
+        faults=[],
+        missed_faults="ignored",
+        observe_s=_OBSERVE_S,
+        internals=internals,
+    )
+    return Scenario(
+        name=experiment.name, topology=topology, experiment=experiment, world="sim", seed=seed, mutant=space.mutant
+    )
+
+
 def _has_repair(space: Space, seed: int, topology: Topology) -> bool:
-    is_due = seed % CYCLE == 2 or seed % (4 * CYCLE) == 4 * CYCLE - 1
+    is_due = seed % CYCLE == REPAIR or seed % (4 * CYCLE) == 3 * CYCLE + CONTROL_PLANE
     is_able = engine_of(topology, "etcd").has_own_raft and topology.count(topology.etcd_role) >= MEMBERS_MIN
     return is_able and (space.repairs == "always" or (space.repairs == "sometimes" and is_due))
 
@@ -81,7 +105,11 @@ def _has_repair(space: Space, seed: int, topology: Topology) -> bool:
 def _draw_behaviour(space: Space, seed: int) -> Behaviour:
     """Use a separate random stream, so that a seed has the same cluster and clients with either behaviour."""
     drawn: Behaviour = Random(f"{seed}/behaviour").choice(get_args(Behaviour))
-    return space.behaviour or ("hardened" if space.mutant else drawn)
+    return _fixed_behaviour(space) or drawn
+
+
+def _fixed_behaviour(space: Space) -> Behaviour | None:
+    return space.behaviour or ("hardened" if space.mutant else None)
 
 
 def _store_clients(random: Random, *, is_broad: bool) -> list[Workload]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from ha.fuzz.cases import is_store_alone
+from ha.fuzz.cases import has_chores, is_store_alone
 from ha.fuzz.paths import Path
 from ha.fuzz.tasks import Space, TreeResult
 
@@ -31,7 +31,7 @@ class Frontier:
 
     def take_root(self, seed: int) -> Path | None:
         """Remove and return the path from which the tree of a seed starts. None: it boots a new cluster."""
-        if (seed + 1) % _RESUME_EVERY == 0:
+        if (seed + 1) % _RESUME_EVERY == 0 and not has_chores(self._space, seed):
             for i, (path, _) in enumerate(self._paths):
                 if path.base_scenario.topology.store_alone == is_store_alone(self._space, seed):
                     return self._paths.pop(i)[0]

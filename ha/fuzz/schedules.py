@@ -127,6 +127,19 @@ class Schedules:
         lost = self._fault(pick(self._random, _LOSSES), all_of(self._random.choice(nodes)), 0, _NODE_LOST)
         return self._extend(path, [lost], length_s)
 
+    def interrupt_controllers(self, path: Path) -> Path:
+        """Add a step in which the active controller-manager loses its node, its API server or its store.
+
+        That lasts until its Lease has expired. Meanwhile the load balancer may restart.
+        """
+        random, leader = self._random, "controller-manager-leader"
+        length = (self._topology.timings.lease_duration + 4 * self._topology.timings.lease_retry_period) / self._unit_s
+        target = random.choice([all_of(leader), Target(select=leader, component="kube-apiserver"), _MEMBERS])
+        kinds = _LOSSES if target.component else [*_LOSSES, (2, "partition")]
+        lost = self._fault(pick(random, kinds), target, 0, length)
+        restart = self._fault("kill", all_of("load-balancer"), length * random.random(), 0.1)
+        return self._extend(path, [lost, restart] if random.random() < 0.5 else [lost], length)
+
     def _extend(self, path: Path, drawn: Sequence[Fault], length_s: float) -> Path:
         step = Step(seed=self._random.getrandbits(24), length_s=round(length_s, 3))
         for fault in drawn:

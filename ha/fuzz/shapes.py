@@ -89,6 +89,20 @@ def draw_topology(random: Random, largest: Topology, *, alone: bool) -> Topology
     )
 
 
+def chores_topology(largest: Topology) -> Topology:
+    """Return the smallest cluster in which the controllers can fail over. With its timings, waiting costs little."""
+    control_planes = min(2, largest.count("control-plane"))
+    counts: dict[Role, int] = {"control-plane": control_planes, "etcd": 1, "worker": min(1, largest.count("worker"))}
+    reads = largest.etcd.reads if engine_of(largest, "etcd").has_own_raft else "log"
+    return Topology(
+        name=f"external-{control_planes}",
+        nodes=[NodeGroup(role=role, count=count) for role, count in counts.items() if count],
+        etcd=msgspec.structs.replace(largest.etcd, topology="external", reads=reads),
+        timings=UPSTREAM,
+        timings_name="upstream",
+    )
+
+
 def _counts(most: int) -> list[tuple[int, int]]:
     """Return a weighted table of node counts. Three and five are the most likely."""
     return [(40 if count in (3, 5) else 1, count) for count in range(1, most + 1)]

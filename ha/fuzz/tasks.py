@@ -15,9 +15,12 @@ CYCLE = 5
 """Seeds form cycles of this length. A search starts with a cycle, unless the user chooses the first seed.
 
 The first seed is *broad*: it combines watches, queries, snapshots and small buffers, to find shallow bugs at once.
-The third seed has a repair. The last has a control plane, which takes longer to simulate than the others together.
-The order is not random: a one-minute search has so few seeds that it might draw no control plane.
+The second has chores for the controllers, and the third a repair. The fourth has a whole control plane, which takes
+longer to simulate than the others together. The order is not random: a one-minute search has so few seeds that it
+might draw no control plane.
 """
+BROAD, CHORES, REPAIR, CONTROL_PLANE = range(4)
+"""The places in a cycle."""
 
 
 class Space(msgspec.Struct, frozen=True, kw_only=True):

@@ -10,7 +10,8 @@ waits is free, and inherits the whole budget.
 
 A path without a budget continues until its faults end, because many bugs appear only when a node returns.
 
-Some checkers need a healed cluster. Healing costs as much as several steps, so a tree heals at most two paths.
+Some checkers need a healed cluster. A tree on etcd alone heals every path. With a control plane, that costs as much as
+ten steps, so such a tree heals at most two. A tree with chores is one path, because each would repeat all of them.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ from ha.fuzz.tasks import CaseResult, Finding, StepRecord, TreeResult
 from ha.history import FaultEvent
 from ha.world import Random
 
-_BUDGET = 10
+_BUDGET, _BUDGET_WITH_API = 10, 5
 _SHARE_OF_RARE, _SHARE_OF_NEW = 0.8, 0.6
 _OVERLAP = 0.4
 """The probability that a step adds faults before the cluster has recovered from earlier ones."""
@@ -74,7 +75,10 @@ class _Tree:
         root = self._follow(_Node(self._root, State()), self._root, [])
         if root is None:
             return
-        self._branch(root, _BUDGET)
+        if any(workload.type == "chores" for workload in root.path.base_scenario.experiment.workloads):
+            self._heal(self._schedules.disturb(self._schedules.interrupt_controllers(root.path)))
+            return
+        self._branch(root, _BUDGET if root.path.base_scenario.topology.store_alone else _BUDGET_WITH_API)
         if len(root.path.steps) == 1 and (lost := self._schedules.lose_pods(root.path)):
             self._heal(lost)
 
@@ -116,13 +120,17 @@ class _Tree:
         return max(ends_s, default=0.0)
 
     def _end(self, node: _Node) -> None:
-        """Continue a path until its faults end. Heal it if it is the first path of the tree to finish."""
+        """Continue a path until its faults end, and heal it. Some paths first lose a minority for good."""
+        scenario = node.path.base_scenario
+        is_alone, is_first = scenario.topology.store_alone, not self.explored.healed
+        has_core = is_first and not scenario.experiment.steps  # the members of a core would change
+        if is_alone and not (has_core and self._random.random() < 0.4):
+            self._heal(self._schedules.wait(node.path))  # the load of a healed case outlasts its faults
+            return
         last: _Node | None = node
         while last is not None and self._is_disturbed(last.path):
             last = self._follow(last, self._schedules.wait(last.path), [], keep=False)
-        if last is not None and not self.explored.healed:
-            has_core = not last.path.base_scenario.topology.store_alone or self._random.random() < 0.4
-            has_core = has_core and not last.path.base_scenario.experiment.steps  # the members of a core would change
+        if last is not None and is_first:
             self._heal(self._schedules.lose_minority(last.path) if has_core else self._schedules.wait(last.path))
 
     def _follow(self, parent: _Node, path: Path, wanted: list[RareState], *, keep: bool = True) -> _Node | None:

@@ -18,6 +18,7 @@ __all__ = [
     "AVAILABILITY_ONLY",
     "BackendChange",
     "CacheSample",
+    "ChoreEnd",
     "ComponentExit",
     "DeploymentSample",
     "EndpointsSample",
@@ -418,6 +419,17 @@ class EndpointsSample(_Event, frozen=True, tag="endpoints"):
     """The ready Pods that the Service selects, sorted."""
 
 
+class ChoreEnd(_Event, frozen=True, tag="chore"):
+    """How far a chore has come at the end of the run."""
+
+    name: str
+    step: int
+    problem: str
+    """What the step still lacks. Empty: the chore is done."""
+    is_certain: bool
+    """False: one of its requests had an unknown outcome."""
+
+
 class StaleConnections(_Event, frozen=True, tag="stale-connections"):
     """The load balancer has connections to a backend that has been down for a while."""
 
@@ -469,6 +481,7 @@ Event: TypeAlias = (
     | CacheSample
     | DeploymentSample
     | EndpointsSample
+    | ChoreEnd
     | StaleConnections
     | PodsRunning
     | PodRun

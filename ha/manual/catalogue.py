@@ -207,8 +207,8 @@ def _workload(spec: Workload) -> str:
         scaled = f", scaled {spec.rate_per_s:g} times a second" if spec.rate_per_s else ""
         return f"{spec.type} of {plural(spec.replicas, 'Pod')}{scaled}"
     rate = f", {spec.pace_per_s:g}/s" if spec.pace_per_s else ""
-    if spec.type == "churn":
-        return f"churn{rate}"
+    if spec.type in ("churn", "chores"):
+        return f"{spec.type}{rate}"
     if spec.type in ("replacement", "eviction"):
         return f"{spec.type} in a deployment of {plural(spec.replicas, 'Pod')}{rate}"
     keys = f", {spec.keys} {'locks' if spec.type == 'lock' else 'keys'}" if spec.type in _KEYED else ""

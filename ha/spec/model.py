@@ -206,7 +206,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             "stateful-set: run the Pods of a StatefulSet. "
             "eviction: evict all Pods of a Deployment whose disruption budget allows one. "
             "churn: create and delete the Pods of a Service, more than fit on the nodes. "
-            "query: send requests with rare options, whose responses only the monitors check. "
+            "chores: give work to the controllers, such as rollouts, Jobs, volumes and quotas, which must all be done "
+            "in the end. query: send requests with rare options, whose responses only the monitors check. "
             "store: use all of etcd's API; each client talks to one member. put: put unique keys into etcd, which must "
             "all exist in the end. lock: hold locks in etcd with leases. watch: watch everything that the other "
             "workloads write, at single members, at all members and at the API. A System takes register (read and "
@@ -220,7 +221,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             ge=1,
             le=256,
             description="The number of concurrent clients or watchers. Not for deployment, stateful-set, replacement, "
-            "eviction, churn.",
+            "eviction, churn, chores.",
         ),
     ] = 4
     rate_per_s: Annotated[

@@ -41,6 +41,7 @@ WORKLOADS: Mapping[WorkloadType, WorkloadKind] = {
     "stateful-set": WorkloadKind(frozenset({"replicas", "rate"})),
     "eviction": WorkloadKind(frozenset({"replicas", "rate"})),
     "churn": WorkloadKind(frozenset({"rate"}), checkers=frozenset({"endpoints"})),
+    "chores": WorkloadKind(frozenset(), checkers=frozenset({"chores"})),
     "query": WorkloadKind(frozenset({"clients", "rate"}), api=False),
     "store": WorkloadKind(
         frozenset({"clients", "rate", "keys"}),

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import chain
 from typing import Protocol, TypeVar
 
 import trio
 
 from ha.concurrency import gather
-from ha.history import Operation
+from ha.history import Event, Operation
 from ha.history.watch import WatchRecord
 from ha.spec import Workload
 from ha.workload.pacing import Arrivals
@@ -43,6 +43,10 @@ class NotSetUpError(Exception):
     """A workload could not be set up in time. The message contains the last error."""
 
 
+def _ignore(_event: Event) -> None:
+    """For callers that keep no events."""
+
+
 @dataclass(frozen=True)
 class Context:
     """One workload of a run. `name` is unique, and a prefix of all its keys and values."""
@@ -58,6 +62,7 @@ class Context:
     """Timeout of each request."""
     patience_s: float
     """Time limit for set-up and for reading back."""
+    record_event: Callable[[Event], None] = field(default=_ignore, kw_only=True)
 
 
 class LoadGenerator:
@@ -78,6 +83,7 @@ class LoadGenerator:
         now_s: Callable[[], float],
         timeout_s: float,
         patience_s: float = PATIENCE_S,
+        record_event: Callable[[Event], None] = _ignore,
     ) -> None:
         self._recorder = Recorder(record, now_s)
         self._workloads = dict(zip(_names(workloads), workloads, strict=True))
@@ -93,6 +99,7 @@ class LoadGenerator:
                     record_watch=record_watch,
                     timeout_s=timeout_s,
                     patience_s=patience_s,
+                    record_event=record_event,
                 )
             )
             for name, spec in self._workloads.items()

@@ -84,7 +84,8 @@ def test_cases_vary_in_every_respect() -> None:
     faults = [fault for case in drawn for fault in case.experiment.faults]
     assert {fault.fault for fault in faults} == set(get_args(FaultName))
     workloads = {workload.type for case in drawn for workload in case.experiment.workloads}
-    assert workloads == {"register", "create", "deployment", "store", "lock", "put", "churn", "query", "watch"}
+    of_api = {"register", "create", "deployment", "churn", "chores"}
+    assert workloads == {*of_api, "store", "lock", "put", "query", "watch"}
     assert {case.topology.timings_name for case in drawn} == {"fast", "explicit", "upstream"}
     for is_alone in (True, False):
         behaviours = {case.topology.behaviour for case in drawn if case.topology.store_alone == is_alone}

@@ -81,10 +81,10 @@ def test_a_path_has_one_digest_with_or_without_forks_and_monitors_in_any_process
 
 def _fill_chain() -> tuple[int, int, float, int]:
     """Pause a control plane often. Return processes, memory, simulated time, and the processes after the end."""
-    root = draw_root(_SPACE, 4)
+    root = draw_root(_SPACE, 3)
     with closing(BranchingSimulator(KUBERNETES)) as simulator:
         for i in range(1, PROCESSES_MAX + 2):
-            assert isinstance(simulator.pause(root.scenario(), seed=4, at_s=i / 16), Pause)
+            assert isinstance(simulator.pause(root.scenario(), seed=3, at_s=i / 16), Pause)
         chain = descendants(os.getpid())
         used_bytes = memory_bytes([os.getpid(), *chain])
     return len(chain), used_bytes, simulator.virtual_s, len(descendants(os.getpid()))

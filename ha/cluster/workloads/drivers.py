@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from ha.cluster.workloads.cached_read import CachedRead
+from ha.cluster.workloads.chores import Chores
 from ha.cluster.workloads.churn import Churn
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.create import Create
@@ -36,6 +37,7 @@ DRIVERS: Mapping[WorkloadType, Callable[[ClusterContext], Driver]] = {
     "stateful-set": StatefulSet,
     "eviction": Eviction,
     "churn": Churn,
+    "chores": Chores,
     "query": Query,
     "store": Store,
     "put": put_driver,

@@ -17,7 +17,7 @@ _CUT = replace(_KILL, fault="partition")
 
 def _path() -> Path:
     past = replace(
-        draw_root(Space(topology=load_topology("external-5")), 4).base_scenario, topology=load_topology("external-5")
+        draw_root(Space(topology=load_topology("external-5")), 3).base_scenario, topology=load_topology("external-5")
     )
     schedule = [(), (_CUT, _KILL), (_CUT,), (), (_KILL,), (_CUT,)]
     return Path(base_scenario=past, steps=tuple(Step(seed=1, length_s=1.0, faults=faults) for faults in schedule))

@@ -1,0 +1,100 @@
+"""The steps of chores (``chores.yaml``), and how objects are compared with what a step expects. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache
+from itertools import permutations
+from pathlib import Path
+from string import Template
+from typing import Any, Literal, TypeAlias
+
+import msgspec
+import yaml
+
+from ha.kube.kinds import KINDS, Kind, Object
+
+PodState: TypeAlias = Literal["ready", "unready", "succeeded", "failed"]
+_KINDS = {kind.kind: kind for kind in reversed(KINDS)}
+_PRESENT = "*"
+
+
+class ChoreStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Requests, in the order of the fields, and the state that must follow. A key is ``Kind/name`` or ``Kind``."""
+
+    write: dict[str, Object] = {}
+    """Creates each object, or changes it with a merge patch. A key may end with ``/status``."""
+    delete: dict[str, Literal["Background", "Foreground", "Orphan"]] = {}
+    evict: list[str] = []
+    refused: int = 0
+    """The HTTP status with which every request of this step must be refused."""
+    pods: dict[PodState, Object] = {}
+    """While the step waits, it sets this state on the Pods that match the pattern, as a kubelet would."""
+    expect: dict[str, Any] = {}
+    """A pattern for each object or list. See `matches`."""
+
+
+@cache
+def chores() -> dict[str, list[Object]]:
+    """Return the steps of each chore, with their variables."""
+    text = Path(__file__).with_name("chores.yaml").read_text(encoding="utf-8")
+    found: dict[str, list[Object]] = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))["chores"]  # noqa: S506  (both are safe)
+    return found
+
+
+def resolve(step: Object, variables: Mapping[str, object]) -> ChoreStep:
+    """Replace the variables of a step. A text that is only a variable gets the type of its value."""
+
+    def fill(value: object) -> object:
+        match value:
+            case dict():
+                return {fill(key): fill(one) for key, one in value.items()}
+            case list():
+                return [fill(one) for one in value]
+            case str() if "$" in value:
+                return variables[value[1:]] if value[1:] in variables else Template(value).safe_substitute(variables)
+        return value
+
+    return msgspec.convert(fill(step), ChoreStep)
+
+
+def parse_key(key: str) -> tuple[Kind, str, str | None]:
+    """Return the kind, the name (empty: all objects) and the subresource."""
+    kind, name, subresource = [*key.split("/"), "", ""][:3]
+    return _KINDS[kind], name, subresource or None
+
+
+def matches(pattern: object, value: object) -> bool:
+    """Report whether a value has everything that a pattern names.
+
+    ``null`` matches what is missing, empty or 0, and ``*`` matches all else. A number matches a list of that length.
+    A list matches the same number of items in any order. A mapping matches a list of conditions by their types.
+    """
+    match pattern, value:
+        case None, _:
+            return not value
+        case dict(), list():
+            return matches(pattern, {one.get("type"): one for one in value})
+        case dict(), dict():
+            return all(matches(one, value.get(key)) for key, one in pattern.items())
+        case list(), list():
+            return len(pattern) == len(value) and any(all(map(matches, pattern, one)) for one in permutations(value))
+        case int(), list():
+            return len(value) == pattern
+    return bool(value) if pattern == _PRESENT else pattern == value
+
+
+def project(pattern: object, value: object) -> object:
+    """Return the parts of a value that a pattern is about, for a message."""
+    match pattern, value:
+        case dict(), list():
+            return project(pattern, {one.get("type"): one for one in value})
+        case dict(), dict():
+            return {key: project(one, value.get(key)) for key, one in pattern.items()}
+        case [first, *_], list():
+            return [project(first, one) for one in value]
+        case _, list() if value:
+            return len(value)
+        case _, dict() if value:
+            return _PRESENT
+    return value

@@ -1,0 +1,199 @@
+"""Work for the controllers: short scripts of requests, each followed by the state that must result.
+
+Every chore of ``chores.yaml`` runs in a namespace, all at once. A step repeats its requests until they succeed, and
+then waits for its state. It must see that state twice, so that a controller which overshoots does not pass. After
+healing, every chore must finish, and its last state must still hold.
+
+Most Pods name a scheduler that does not exist, and the chore sets their status. So a lost node changes no result, and a
+rollout can be stopped at any point. A request with an unknown outcome may take effect after a later one. A chore that
+has sent one is therefore never a violation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
+from math import inf
+
+import orjson
+import trio
+
+from ha.cluster.workloads.chore_steps import ChoreStep, PodState, chores, matches, parse_key, project, resolve
+from ha.cluster.workloads.context import ClusterContext
+from ha.cluster.workloads.pods import PodClient
+from ha.concurrency import gather
+from ha.history import ChoreEnd, Operation
+from ha.http import HttpError
+from ha.kube.client import KubeClient
+from ha.kube.errors import ApiError, Tolerating
+from ha.kube.kinds import NAMESPACE, POD, Object
+from ha.kube.meta import is_deleting, is_terminal, name_of, uid_of
+from ha.workload.pacing import Arrivals
+
+_POLL_S, _POLL_MAX_S = 0.25, 4.0
+_SLOWEST_S = 30.0
+"""What some controllers wait on purpose, in addition to the grace period of a node."""
+_EXITED = {"name": "pause", "image": "pause", "ready": False, "restartCount": 0}
+_STATUSES: Mapping[PodState, Object] = {
+    "ready": {"phase": "Running", "podIP": "192.0.2.1", "conditions": [{"type": "Ready", "status": "True"}]},
+    "unready": {"phase": "Running", "podIP": "192.0.2.1", "conditions": [{"type": "Ready", "status": "False"}]},
+    "succeeded": {"phase": "Succeeded"},
+    "failed": {"phase": "Failed", "containerStatuses": [{**_EXITED, "state": {"terminated": {"exitCode": 1}}}]},
+}
+
+
+class Chores:
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context
+        self._client = context.kube_client()
+        self._chores: list[_Chore] = []
+        self._load_s = 0.0
+
+    async def set_up(self) -> None:
+        api = PodClient(self._context)
+        nodes = await api.set_up(api.nodes)
+        await api.aclose()
+        for name, steps in chores().items():
+            variables = {"namespace": f"{self._context.name}-{name}", "node": name_of(nodes[-1]), "nodes": len(nodes)}
+            self._chores.append(_Chore(self._client, name, steps, variables))
+
+    async def run(self, _arrivals: Arrivals, until: trio.Event) -> None:
+        begun_s = trio.current_time()
+        await gather(lambda chore: chore.advance(until, inf), self._chores)
+        await until.wait()
+        self._load_s = trio.current_time() - begun_s
+
+    async def read_back(self) -> Sequence[Operation]:
+        """Finish all chores. A controller's back-off may be as long as the outage was."""
+        limit_s = self._context.patience_s + _SLOWEST_S + self._load_s
+
+        async def finish(chore: _Chore) -> None:
+            await chore.advance(trio.Event(), limit_s)
+            await chore.confirm(limit_s)
+            self._context.record_event(chore.end(self._context.recorder.now_s()))
+
+        await gather(finish, self._chores)
+        await self._client.aclose()
+        return []
+
+
+class _Chore:
+    """One script, and how far it has come. It can stop between any two requests, and continue later."""
+
+    def __init__(self, client: KubeClient, name: str, steps: list[Object], variables: dict[str, object]) -> None:
+        self._client, self._name, self._variables = client, name, variables
+        self._namespace = str(variables["namespace"])
+        self._steps = [{"write": {f"{NAMESPACE.kind}/{self._namespace}": {}}}, *steps]
+        self._done = self._sent = self._seen = 0
+        """Finished steps. Of the current step: the requests that succeeded, and how often its state was seen."""
+        self._problem = ""
+        self._is_wrong = self._is_uncertain = False
+
+    def end(self, at_s: float) -> ChoreEnd:
+        step = min(self._done, len(self._steps) - 1)
+        return ChoreEnd(at_s=at_s, name=self._name, step=step, problem=self._problem, is_certain=not self._is_uncertain)
+
+    async def advance(self, until: trio.Event, limit_s: float) -> None:
+        """Run steps until `until` is set, or one takes longer than `limit_s`."""
+        while self._done < len(self._steps):
+            deadline_s, pause_s = trio.current_time() + limit_s, _POLL_S
+            while not await self._attempt():
+                with trio.move_on_after(_POLL_S if self._seen else pause_s):
+                    await until.wait()
+                if until.is_set() or self._is_wrong or (trio.current_time() > deadline_s and not self._seen):
+                    return
+                pause_s = min(1.5 * pause_s, _POLL_MAX_S)
+            self._done, self._sent, self._seen = self._done + 1, 0, 0
+
+    async def confirm(self, limit_s: float) -> None:
+        """If all steps are done, wait for the last state once more."""
+        if self._done == len(self._steps):
+            self._steps[-1] = {name: one for name, one in self._steps[-1].items() if name in ("pods", "expect")}
+            self._done, self._seen = self._done - 1, 1
+            await self.advance(trio.Event(), limit_s)
+
+    async def _attempt(self) -> bool:
+        """Continue the current step, and report whether it is done."""
+        step, was_sent = resolve(self._steps[self._done], self._variables), self._sent
+        try:
+            for key, request in self._requests(step)[self._sent :]:
+                self._problem = f"{key}: no response"
+                if not await self._send(key, request, step.refused):
+                    return False
+                self._sent += 1
+            if self._sent > was_sent and step.expect and not step.refused:
+                self._problem = "the result was not read"
+                return False
+            self._problem = await self._find_problem(step)
+        except (ApiError, HttpError) as error:
+            self._problem = str(error)
+        self._seen = 0 if self._problem else self._seen + 1
+        return self._seen > bool(step.expect)
+
+    def _requests(self, step: ChoreStep) -> list[tuple[str, Callable[[], Awaitable[None]]]]:
+        return [
+            *((key, partial(self._write, key, body)) for key, body in step.write.items()),
+            *((key, partial(self._delete, key, policy)) for key, policy in step.delete.items()),
+            *((f"evicting {name}", partial(self._evict, name)) for name in step.evict),
+        ]
+
+    async def _send(self, key: str, request: Callable[[], Awaitable[None]], refused: int = 0) -> bool:
+        """Return False if the request succeeds, but must be refused. Raises ApiError and HttpError."""
+        try:
+            await request()
+        except (ApiError, HttpError) as error:
+            self._is_uncertain |= not error.definite
+            if not (isinstance(error, ApiError) and error.status == refused):
+                raise
+            return True
+        if refused:
+            self._problem, self._is_wrong = f"{key} succeeded, expected the status {refused}", True
+        return not refused
+
+    async def _write(self, key: str, body: Object) -> None:
+        """The first write of a key creates the object, and sets the variable with its uid."""
+        kind, name, subresource = parse_key(key)
+        namespace, uid = self._namespace if kind.namespaced else None, f"{kind.kind}_{name}".replace("-", "_")
+        if uid in self._variables or subresource:
+            await self._client.patch(kind, name, namespace, body, subresource=subresource)
+            return
+        with Tolerating("AlreadyExists"):
+            created = {**body, "metadata": {**body.get("metadata", {}), "name": name}}
+            self._variables[uid] = uid_of(await self._client.create(kind, created, namespace))
+            return
+        self._variables[uid] = uid_of(await self._client.patch(kind, name, namespace, body))
+
+    async def _delete(self, key: str, policy: str) -> None:
+        kind, name, _ = parse_key(key)
+        with Tolerating("NotFound"):
+            namespace = self._namespace if kind.namespaced else None
+            await self._client.delete(kind, name, namespace, propagation_policy=policy)
+
+    async def _evict(self, name: str) -> None:
+        with Tolerating("NotFound"):
+            await self._client.evict(name, self._namespace)
+
+    async def _find_problem(self, step: ChoreStep) -> str:
+        """Set the state of Pods. Return how the objects differ from the step. Raises ApiError and HttpError."""
+        for pod in (await self._client.list(POD, self._namespace)).items if step.pods else ():
+            state = next((state for state, pattern in step.pods.items() if matches(pattern, pod)), None)
+            if state and not (is_terminal(pod) or is_deleting(pod) or matches(_STATUSES[state], pod.get("status"))):
+                await self._send(name_of(pod), partial(self._set_status, pod, _STATUSES[state]))
+        for key, pattern in step.expect.items():
+            if not matches(pattern, found := await self._read(key)):
+                expected, shown = (orjson.dumps(one).decode() for one in (pattern, project(pattern, found)))
+                return f"{key} is {shown}, expected {expected}"
+        return ""
+
+    async def _set_status(self, pod: Object, status: Object) -> None:
+        with Tolerating("NotFound"):
+            await self._client.patch(POD, name_of(pod), self._namespace, {"status": status}, subresource="status")
+
+    async def _read(self, key: str) -> object:
+        kind, name, _ = parse_key(key)
+        namespace = self._namespace if kind.namespaced else None
+        if not name:
+            return (await self._client.list(kind, namespace)).items
+        with Tolerating("NotFound"):
+            return await self._client.get(kind, name, namespace)
+        return None
