@@ -1,4 +1,4 @@
-"""After healing, the controllers finish all work that clients have given them, and destroy nothing else."""
+"""After healing, the controllers finish every chore."""
 
 from __future__ import annotations
 
@@ -8,16 +8,35 @@ from ha.check.checker import CheckResult, RecordedRun
 from ha.check.violation import Violation
 from ha.history import ChoreEnd
 
+_OFFSET_MAX_S = 30.0
+"""Controllers compute delays from stored timestamps. The time limit of a chore allows for this much."""
+
 
 def check_chores(run: RecordedRun) -> Iterator[CheckResult]:
     if not any(workload.type == "chores" for workload in run.scenario.experiment.workloads):
         return
     ends = [event for event in run.events if isinstance(event, ChoreEnd)]
-    open_ = [(end, f"{end.name} stops at step {end.step}: {end.problem}") for end in ends if end.problem]
-    found = [Violation(text, overdue=True) for end, text in open_ if end.is_certain]
-    unproven = next((f"after a request with an unknown outcome, {text}" for _, text in open_), "")
-    if not ends:
-        unproven = "not observed: the cluster is not ready at the end"
-    elif open_ and (run.off or run.scenario.experiment.steps):
-        found, unproven = [], f"a repair or a lost node may explain that {open_[0][1]}"
-    yield CheckResult("chores", "after recovery the controllers finish all their work", found, unproven)
+    violations, inconclusive_reason = [], "" if ends else "not observed: the cluster is not ready at the end"
+    for end in (end for end in ends if end.outcome != "done"):
+        text = f"{end.name} stops at step {end.step}: {end.problem}"
+        if cause := _other_cause(run, end):
+            inconclusive_reason = inconclusive_reason or f"not checked after {cause}: {text}"
+        else:
+            violations.append(Violation(text, overdue=end.outcome == "late"))
+    yield CheckResult("chores", "after recovery the controllers finish every chore", violations, inconclusive_reason)
+
+
+def _other_cause(run: RecordedRun, end: ChoreEnd) -> str:
+    """Return what can stop a chore in a correct cluster, if that has happened."""
+    experiment = run.scenario.experiment
+    if end.outcome == "uncertain":
+        return "a request with an unknown outcome"
+    if experiment.steps:
+        return "a repair"
+    if end.outcome == "wrong":
+        return ""
+    if run.off or not run.is_recovered or any(fault.is_permanent for fault in run.faults):
+        return "a loss that was not healed"
+    if any(one.fault == "clock-rate" or abs(one.offset_s or 0) > _OFFSET_MAX_S for one in experiment.faults):
+        return "a fault of a clock"
+    return ""

@@ -3,7 +3,8 @@
 Faults hit a whole link or process, so they rarely delay a cache while requests still succeed. But most code for stale
 caches and unknown outcomes runs only then. Every hiccup is legal: a slow or broken connection has the same effect.
 
-Writes of Leases are never lost, so that a hiccup alone never causes a takeover.
+Writes of Leases are never lost, so that a hiccup alone never causes a takeover. Controllers wait only briefly for a
+Pod whose creation was lost, so that a hiccup alone never exceeds a time limit.
 """
 # ruff: noqa: ANN401  (the wrappers pass all arguments on)
 
@@ -33,7 +34,7 @@ _DELAY_MAX_S = 0.1
 _CACHE_WAIT_S = 0.02
 """How long a list waits for the watch cache. Some delays are longer."""
 _LOST_SHARE = 0.04
-"""A third of them lose the request."""
+"""The share of lost writes. One third lose the request, the others the response."""
 _EXPECTATION_S = 1.0
 """How long a controller waits for a Pod whose creation may have been lost."""
 _LEASES = b64encode(b"/registry/lease")

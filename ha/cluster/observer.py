@@ -28,6 +28,7 @@ from ha.cluster.view import (
     member_digests,
     member_status,
 )
+from ha.cluster.workloads.chore_steps import is_of_chore
 from ha.concurrency import background
 from ha.history import (
     BackendChange,
@@ -189,7 +190,7 @@ class Observer:
                 informers = [
                     informer(LEASE, namespace="kube-system", on_change=leases.update),
                     informer(NODE, on_change=nodes.update),
-                    informer(POD, on_change=pods.update),
+                    informer(POD, on_change=partial(_update_unless_chore, pods)),
                 ]
                 self._start(partial(self._observe_api_server, node, address, client, informers))
 
@@ -335,7 +336,7 @@ class Observer:
 
     async def _watch_budgets(self, client: KubeClient, pods: MergedWatch) -> None:
         def changed(_old: Object | None, budget: Object | None) -> None:
-            if budget is None or not budget.get("status", {}).get("observedGeneration"):
+            if budget is None or is_of_chore(budget) or not budget.get("status", {}).get("observedGeneration"):
                 return
             (namespace, name), selector, at_s = object_key(budget), budget_selector(budget), self._now_s()
             selected = [_pod_event(pod, at_s, deleted=False) for pod in pods.list() if selector.matches(labels_of(pod))]
@@ -352,6 +353,12 @@ class Observer:
             self._emit(change)
 
         await Informer(client, POD_DISRUPTION_BUDGET, on_change=changed, host=self._host).run()
+
+
+def _update_unless_chore(pods: MergedWatch, old: Object | None, new: Object | None) -> None:
+    """Chores invent the status of their Pods."""
+    if not any(pod is not None and is_of_chore(pod) for pod in (old, new)):
+        pods.update(old, new)
 
 
 def _pod_event(pod: Object, at_s: float, *, deleted: bool) -> PodChange:

@@ -66,7 +66,7 @@ def draw_root(space: Space, seed: int) -> Path:
 
 
 def _chores_root(space: Space, seed: int) -> Path:
-    """The root ends while the chores are under way. It has the other behaviour than the cycle's control plane."""
+    """Return a root that ends during the chores. Its behaviour differs from the cycle's other control plane."""
     topology = chores_topology(space.topology)
     is_hardened = _draw_behaviour(space, seed - CHORES + CONTROL_PLANE) == "upstream"
     behaviour = _fixed_behaviour(space) or ("hardened" if is_hardened else "upstream")

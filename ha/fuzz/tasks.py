@@ -20,7 +20,7 @@ longer to simulate than the others together. The order is not random: a one-minu
 might draw no control plane.
 """
 BROAD, CHORES, REPAIR, CONTROL_PLANE = range(4)
-"""The places in a cycle."""
+"""Positions in a cycle: ``seed % CYCLE``."""
 
 
 class Space(msgspec.Struct, frozen=True, kw_only=True):

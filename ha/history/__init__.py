@@ -19,6 +19,7 @@ __all__ = [
     "BackendChange",
     "CacheSample",
     "ChoreEnd",
+    "ChoreOutcome",
     "ComponentExit",
     "DeploymentSample",
     "EndpointsSample",
@@ -419,15 +420,17 @@ class EndpointsSample(_Event, frozen=True, tag="endpoints"):
     """The ready Pods that the Service selects, sorted."""
 
 
+ChoreOutcome: TypeAlias = Literal["done", "late", "wrong", "uncertain"]
+"""wrong: a request was not refused. uncertain: late or wrong, after a request with an unknown outcome."""
+
+
 class ChoreEnd(_Event, frozen=True, tag="chore"):
-    """How far a chore has come at the end of the run."""
+    """The final state of a chore."""
 
     name: str
     step: int
-    problem: str
-    """What the step still lacks. Empty: the chore is done."""
-    is_certain: bool
-    """False: one of its requests had an unknown outcome."""
+    outcome: ChoreOutcome
+    problem: str = ""
 
 
 class StaleConnections(_Event, frozen=True, tag="stale-connections"):

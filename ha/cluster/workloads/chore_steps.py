@@ -15,6 +15,7 @@ import yaml
 from ha.kube.kinds import KINDS, Kind, Object
 
 PodState: TypeAlias = Literal["ready", "unready", "succeeded", "failed"]
+NAMESPACE_PREFIX = "ha-chore-"
 _KINDS = {kind.kind: kind for kind in reversed(KINDS)}
 _PRESENT = "*"
 
@@ -32,6 +33,8 @@ class ChoreStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """While the step waits, it sets this state on the Pods that match the pattern, as a kubelet would."""
     expect: dict[str, Any] = {}
     """A pattern for each object or list. See `matches`."""
+    resync_s: float = 0.0
+    """Extra time, if the controller may correct its result only periodically."""
 
 
 @cache
@@ -56,6 +59,10 @@ def resolve(step: Object, variables: Mapping[str, object]) -> ChoreStep:
         return value
 
     return msgspec.convert(fill(step), ChoreStep)
+
+
+def is_of_chore(obj: Object) -> bool:
+    return str(obj["metadata"].get("namespace")).startswith(NAMESPACE_PREFIX)
 
 
 def parse_key(key: str) -> tuple[Kind, str, str | None]:

@@ -4,25 +4,35 @@ Every chore of ``chores.yaml`` runs in a namespace, all at once. A step repeats 
 then waits for its state. It must see that state twice, so that a controller which overshoots does not pass. After
 healing, every chore must finish, and its last state must still hold.
 
-Most Pods name a scheduler that does not exist, and the chore sets their status. So a lost node changes no result, and a
-rollout can be stopped at any point. A request with an unknown outcome may take effect after a later one. A chore that
-has sent one is therefore never a violation.
+Most Pods name a scheduler that does not exist, and the chore sets their status. So they need no node, and a rollout
+can be stopped at any point. A request with an unknown outcome may take effect after a later one. A chore that has sent
+one is therefore never a violation.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import nullcontext
 from functools import partial
 from math import inf
 
 import orjson
 import trio
 
-from ha.cluster.workloads.chore_steps import ChoreStep, PodState, chores, matches, parse_key, project, resolve
+from ha.cluster.workloads.chore_steps import (
+    NAMESPACE_PREFIX,
+    ChoreStep,
+    PodState,
+    chores,
+    matches,
+    parse_key,
+    project,
+    resolve,
+)
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.pods import PodClient
 from ha.concurrency import gather
-from ha.history import ChoreEnd, Operation
+from ha.history import ChoreEnd, ChoreOutcome, Operation
 from ha.http import HttpError
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError, Tolerating
@@ -32,7 +42,8 @@ from ha.workload.pacing import Arrivals
 
 _POLL_S, _POLL_MAX_S = 0.25, 4.0
 _SLOWEST_S = 30.0
-"""What some controllers wait on purpose, in addition to the grace period of a node."""
+"""Extra time for the controllers' own delays, such as a Job's back-off."""
+_CHECKS = ("pods", "expect", "resync_s")
 _EXITED = {"name": "pause", "image": "pause", "ready": False, "restartCount": 0}
 _STATUSES: Mapping[PodState, Object] = {
     "ready": {"phase": "Running", "podIP": "192.0.2.1", "conditions": [{"type": "Ready", "status": "True"}]},
@@ -54,7 +65,7 @@ class Chores:
         nodes = await api.set_up(api.nodes)
         await api.aclose()
         for name, steps in chores().items():
-            variables = {"namespace": f"{self._context.name}-{name}", "node": name_of(nodes[-1]), "nodes": len(nodes)}
+            variables = {"namespace": NAMESPACE_PREFIX + name, "node": name_of(nodes[-1]), "nodes": len(nodes)}
             self._chores.append(_Chore(self._client, name, steps, variables))
 
     async def run(self, _arrivals: Arrivals, until: trio.Event) -> None:
@@ -68,9 +79,11 @@ class Chores:
         limit_s = self._context.patience_s + _SLOWEST_S + self._load_s
 
         async def finish(chore: _Chore) -> None:
-            await chore.advance(trio.Event(), limit_s)
-            await chore.confirm(limit_s)
-            self._context.record_event(chore.end(self._context.recorder.now_s()))
+            try:
+                await chore.advance(trio.Event(), limit_s)
+                await chore.confirm(limit_s)
+            finally:
+                self._context.record_event(chore.end(self._context.recorder.now_s()))
 
         await gather(finish, self._chores)
         await self._client.aclose()
@@ -78,57 +91,64 @@ class Chores:
 
 
 class _Chore:
-    """One script, and how far it has come. It can stop between any two requests, and continue later."""
+    """One script and its progress. It can stop between any two requests, and continue later."""
 
     def __init__(self, client: KubeClient, name: str, steps: list[Object], variables: dict[str, object]) -> None:
         self._client, self._name, self._variables = client, name, variables
         self._namespace = str(variables["namespace"])
         self._steps = [{"write": {f"{NAMESPACE.kind}/{self._namespace}": {}}}, *steps]
-        self._done = self._sent = self._seen = 0
-        """Finished steps. Of the current step: the requests that succeeded, and how often its state was seen."""
+        self._step_index = self._sent_count = self._match_count = 0
+        """The counts are of the current step: its requests that succeeded, and how often its state was seen."""
         self._problem = ""
         self._is_wrong = self._is_uncertain = False
 
     def end(self, at_s: float) -> ChoreEnd:
-        step = min(self._done, len(self._steps) - 1)
-        return ChoreEnd(at_s=at_s, name=self._name, step=step, problem=self._problem, is_certain=not self._is_uncertain)
+        last = len(self._steps) - 1
+        if self._step_index > last:
+            return ChoreEnd(at_s=at_s, name=self._name, step=last, outcome="done")
+        outcome: ChoreOutcome = "uncertain" if self._is_uncertain else "wrong" if self._is_wrong else "late"
+        problem = self._problem or "not finished"
+        return ChoreEnd(at_s=at_s, name=self._name, step=self._step_index, outcome=outcome, problem=problem)
 
     async def advance(self, until: trio.Event, limit_s: float) -> None:
         """Run steps until `until` is set, or one takes longer than `limit_s`."""
-        while self._done < len(self._steps):
-            deadline_s, pause_s = trio.current_time() + limit_s, _POLL_S
-            while not await self._attempt():
-                with trio.move_on_after(_POLL_S if self._seen else pause_s):
+        while self._step_index < len(self._steps):
+            deadline_s, pause_s = trio.current_time() + limit_s + self._step().resync_s, _POLL_S
+            while self._is_wrong or not await self._attempt():
+                with trio.move_on_after(_POLL_S if self._match_count else pause_s):
                     await until.wait()
-                if until.is_set() or self._is_wrong or (trio.current_time() > deadline_s and not self._seen):
+                if until.is_set() or self._is_wrong or (trio.current_time() > deadline_s and not self._match_count):
                     return
                 pause_s = min(1.5 * pause_s, _POLL_MAX_S)
-            self._done, self._sent, self._seen = self._done + 1, 0, 0
+            self._step_index, self._sent_count, self._match_count = self._step_index + 1, 0, 0
+
+    def _step(self) -> ChoreStep:
+        return resolve(self._steps[self._step_index], self._variables)
 
     async def confirm(self, limit_s: float) -> None:
         """If all steps are done, wait for the last state once more."""
-        if self._done == len(self._steps):
-            self._steps[-1] = {name: one for name, one in self._steps[-1].items() if name in ("pods", "expect")}
-            self._done, self._seen = self._done - 1, 1
+        if self._step_index == len(self._steps):
+            self._steps[-1] = {name: one for name, one in self._steps[-1].items() if name in _CHECKS}
+            self._step_index, self._match_count = self._step_index - 1, 1
             await self.advance(trio.Event(), limit_s)
 
     async def _attempt(self) -> bool:
         """Continue the current step, and report whether it is done."""
-        step, was_sent = resolve(self._steps[self._done], self._variables), self._sent
+        step, was_sent = self._step(), self._sent_count
         try:
-            for key, request in self._requests(step)[self._sent :]:
+            for key, request in self._requests(step)[self._sent_count :]:
                 self._problem = f"{key}: no response"
                 if not await self._send(key, request, step.refused):
                     return False
-                self._sent += 1
-            if self._sent > was_sent and step.expect and not step.refused:
+                self._sent_count += 1
+            if self._sent_count > was_sent and step.expect and not step.refused:
                 self._problem = "the result was not read"
                 return False
             self._problem = await self._find_problem(step)
         except (ApiError, HttpError) as error:
             self._problem = str(error)
-        self._seen = 0 if self._problem else self._seen + 1
-        return self._seen > bool(step.expect)
+        self._match_count = 0 if self._problem else self._match_count + 1
+        return self._match_count > bool(step.expect)
 
     def _requests(self, step: ChoreStep) -> list[tuple[str, Callable[[], Awaitable[None]]]]:
         return [
@@ -155,7 +175,8 @@ class _Chore:
         kind, name, subresource = parse_key(key)
         namespace, uid = self._namespace if kind.namespaced else None, f"{kind.kind}_{name}".replace("-", "_")
         if uid in self._variables or subresource:
-            await self._client.patch(kind, name, namespace, body, subresource=subresource)
+            with Tolerating("NotFound") if self._is_uncertain else nullcontext():  # the lost patch may have removed it
+                await self._client.patch(kind, name, namespace, body, subresource=subresource)
             return
         with Tolerating("AlreadyExists"):
             created = {**body, "metadata": {**body.get("metadata", {}), "name": name}}
@@ -170,8 +191,12 @@ class _Chore:
             await self._client.delete(kind, name, namespace, propagation_policy=policy)
 
     async def _evict(self, name: str) -> None:
-        with Tolerating("NotFound"):
-            await self._client.evict(name, self._namespace)
+        try:
+            with Tolerating("NotFound"):
+                await self._client.evict(name, self._namespace)
+        except ApiError as error:
+            self._is_uncertain |= error.status >= 500  # it may have used up the budget without deleting the Pod
+            raise
 
     async def _find_problem(self, step: ChoreStep) -> str:
         """Set the state of Pods. Return how the objects differ from the step. Raises ApiError and HttpError."""

@@ -20,7 +20,10 @@ parts:
 
 chores:
   replica-set:
-    - write: {Pod/orphan: *pod, ReplicaSet/a: {spec: {<<: *app, replicas: 2}}}
+    - write: {Pod/orphan: *pod}
+      pods: {unready: {}}  # so a surplus Pod, which is pending, is deleted first
+      expect: {Pod/orphan: {status: {phase: Running}}}
+    - write: {ReplicaSet/a: {spec: {<<: *app, replicas: 2}}}
       expect:
         Pod/orphan: {metadata: {ownerReferences: [{uid: $ReplicaSet_a}]}}
         ReplicaSet/a: {status: {replicas: 2, fullyLabeledReplicas: 2, readyReplicas: null, observedGeneration: 1}}
@@ -179,12 +182,15 @@ chores:
   quota:
     - write: {Secret/a: {}, ResourceQuota/a: {spec: {hard: {pods: "0", count/secrets: "5"}}}}
       expect: {ResourceQuota/a: {status: {used: {pods: "0", count/secrets: "1"}}}}
+      resync_s: 300
     - write: {Deployment/a: {spec: *app}}
       expect: {Pod: null, Deployment/a: {status: {conditions: {ReplicaFailure: *yes}}}}
     - write: {ResourceQuota/a: {spec: {hard: {pods: "1"}}}}
       expect: {Pod: 1, Deployment/a: {status: {conditions: {ReplicaFailure: null}}}}
+      resync_s: 600  # and the back-off meanwhile
     - delete: {Deployment/a: Background}
       expect: {Pod: null, ResourceQuota/a: {status: {used: {pods: "0"}}}}
+      resync_s: 300
 
   volumes:
     - write:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from ha.cluster.system import KUBERNETES
 from ha.cluster.workloads import chores
@@ -14,17 +15,19 @@ from ha.experiment.simulation import run_scenario
 from ha.fuzz.cases import draw_root
 from ha.fuzz.paths import Step
 from ha.fuzz.tasks import Space
-from ha.history import ChoreEnd
+from ha.history import ChoreEnd, PodChange
 from ha.http import ConnectionLost
 from ha.kube.election import LeaderElector
+from ha.spec import Fault, Target
 from ha.spec.load import load_topology
 
 
-def _run(monkeypatch, *names):
+def _run(monkeypatch, *names, faults=()):
     if names:
         chosen = {name: chores.chores()[name] for name in names}
         monkeypatch.setattr(chores, "chores", lambda: chosen)
-    path = draw_root(Space(topology=load_topology("single-node")), 1).then(Step(seed=1, length_s=3))
+    root = draw_root(Space(topology=load_topology("single-node")), 1)
+    path = replace(root, steps=(Step(seed=1, length_s=4, faults=faults),))
     return run_scenario(KUBERNETES, path.scenario(), seed=1)[0]
 
 
@@ -50,8 +53,15 @@ def test_missing_work_a_needless_deletion_and_a_missing_refusal_are_violations(m
     monkeypatch.setattr(registry, "_require_valid", lambda *_: None)
     run = _run(monkeypatch, "cron-job", "volumes", "api", "owners")
     assert run.result.convicted_by == ["chores"]
-    stopped = {event.name: event.step for event in run.events if isinstance(event, ChoreEnd) and event.problem}
-    assert stopped == {"cron-job": 4, "volumes": 3, "api": 1}
+    ends = {event.name: (event.outcome, event.step) for event in run.events if isinstance(event, ChoreEnd)}
+    assert ends == {"cron-job": ("late", 4), "volumes": ("late", 3), "api": ("wrong", 1), "owners": ("done", 5)}
+    assert not any(isinstance(event, PodChange) and "chore" in event.namespace for event in run.events)
+
+
+def test_a_job_that_a_wrong_clock_delays_is_no_violation(monkeypatch):
+    ahead = Fault(fault="clock-offset", target=Target(select="control-plane"), at_s=0.0001, for_s=2, offset_s=3600)
+    claim = _claim(_run(monkeypatch, "failing-jobs", faults=(ahead,)), "chores")
+    assert (claim.held, "clock" in claim.measured) == (None, True)
 
 
 def test_endpoints_go_with_their_service_even_if_no_controller_sees_that(monkeypatch):

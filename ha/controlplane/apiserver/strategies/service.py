@@ -65,7 +65,7 @@ def services(cidr: str, random: Random) -> Strategy:
         allocate=allocate,
         claims=_claims,
         claim_error=_claim_error,
-        deleted_with=lambda service: [ENDPOINTS.key(*object_key(service))],  # no controller may be active
+        deleted_with=lambda service: [ENDPOINTS.key(*object_key(service))],  # also without an active controller
         allow_create_on_update=True,
         returns_deleted=True,
     )
