@@ -69,7 +69,7 @@ def hiccups(open_stream: Callable[[], Random]) -> AbstractContextManager[None]:
 
     async def call_api(self: KubeClient, method: str, path: str, *arguments: Any, **options: Any) -> object:
         send = partial(request_api, self, method, path, *arguments, **options)
-        is_safe = method == "GET" or "/leases" in path or not current_node()
+        is_safe = method == "GET" or "/leases" in path or not current_node() or not self._may_write()
         return await (send() if is_safe else _lose(random(), send, [ConnectionLost]))
 
     return patched(
