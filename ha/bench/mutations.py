@@ -15,7 +15,7 @@ import msgspec
 
 from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
 from ha.bench.mutants import Search, Task, search_trees
-from ha.bench.pool import process_pool
+from ha.bench.pool import call_in_fork, process_pool
 from ha.fuzz.tasks import Space
 from ha.history.benchmark import FigureTable
 from ha.mutants.generated import PARTS, mutated, mutations, traced
@@ -45,6 +45,11 @@ def sample(spec: Mutations) -> list[str]:
     return list(islice(filter(None, chain.from_iterable(zip_longest(*by_part))), spec.count))
 
 
+def _measure_in_fork(task: Task) -> tuple[Task, _Figures]:
+    mutations()  # once for all forks
+    return call_in_fork(lambda: _measure(task))
+
+
 def _measure(task: Task) -> tuple[Task, _Figures]:
     """Needs a new process. Its limits end a fork in which a mutation loops or allocates for ever."""
     limit_s = ceil(2 * task.within_s) + 30
@@ -62,8 +67,8 @@ def _measure(task: Task) -> tuple[Task, _Figures]:
 def _run(spec: Mutations, session: Session[_Figures]) -> None:
     space = Space(topology=spec.topologies[spec.topology])
     tasks = [Task(space, name, i, spec.within_s, inf) for i, name in session.remaining()]
-    with process_pool(session.jobs, tasks_per_process=1) as pool:
-        for task, found in pool.imap_unordered(_measure, tasks):
+    with process_pool(session.jobs) as pool:
+        for task, found in pool.imap_unordered(_measure_in_fork, tasks):
             if found.search.kinds and not found.is_reached:
                 kinds = ", ".join(found.search.kinds)
                 raise CannotMeasureError(f"the search fails without a mutation ({kinds}); `ha fuzz` shows why")
