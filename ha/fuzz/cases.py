@@ -97,7 +97,7 @@ def _scenario(
 
 
 def _has_repair(space: Space, seed: int, topology: Topology) -> bool:
-    is_due = seed % CYCLE == REPAIR or seed % (4 * CYCLE) == 3 * CYCLE + CONTROL_PLANE
+    is_due = seed % CYCLE == REPAIR or seed % (4 * CYCLE) == 2 * CYCLE + CONTROL_PLANE
     is_able = engine_of(topology, "etcd").has_own_raft and topology.count(topology.etcd_role) >= MEMBERS_MIN
     return is_able and (space.repairs == "always" or (space.repairs == "sometimes" and is_due))
 
