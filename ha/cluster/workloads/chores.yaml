@@ -221,8 +221,14 @@ chores:
       expect: {PersistentVolumeClaim: null}
 
   endpoints:
-    - write: {Service/a: {spec: {clusterIP: None, selector: {app: a}, ports: [{port: 80}]}}, Pod/a: *pod}
-      pods: {unready: {}}
+    - write:
+        Service/a: {spec: {clusterIP: None, selector: {app: a}, ports: [{port: 80}]}}
+        Pod/a:  # an endpoint needs a node. Nothing listens at the port, so the Pod is never ready
+          <<: *v1
+          spec:
+            <<: *everywhere
+            nodeName: $node
+            containers: [{name: pause, image: "pause:3.10", readinessProbe: {tcpSocket: {port: 80}}}]
       expect: {Endpoints/a: {subsets: [{addresses: null, notReadyAddresses: 1, ports: [{port: 80}]}]}}
     - delete: {Service/a: Background}
       expect: {Endpoints: null, EndpointSlice: null}
