@@ -50,7 +50,7 @@ def _fork_paths(number: int) -> list[tuple[Scenario, str | None]]:
     """Return scenarios and their digests: two siblings for each seed, and one without branches."""
     forked: list[tuple[Scenario, str | None]] = []
     with closing(BranchingSimulator(KUBERNETES)) as simulator:
-        for seed in range(number // 2):
+        for seed in range(0, 2 * number, 4):  # the first two are etcd alone, which is quick
             path = draw_root(_SPACE, seed)
             schedules = Schedules(Random(seed), path.base_scenario.topology)
             trial.follow(simulator, path)
