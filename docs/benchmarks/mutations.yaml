@@ -1,0 +1,18 @@
+apiVersion: ha/v1
+kind: Benchmark
+name: mutations
+question: How many bugs that nobody chose does the search find, and which branches does it reach?
+measure: mutations
+topology: stacked-3
+rounds: 1
+seed: 2027
+count: 48
+within: 30s
+found_at_least: 85
+equivalent: {'raft/reconfiguration.py:ChangeQueue._check_progress:bound:1': moves the threshold for a learner's promotion
+    by at most one entry, 'etcd/service.py:EtcdService.run:drop:2': the task that follows the leadership does the same at
+    once, 'controlplane/apiserver/cache.py:ResourceCache._append:bound:2': moves a memory limit by one byte, 'controlplane/apiserver/store.py:LeasePool.get:bound:2': one
+    more key shares a lease, 'controlplane/candidate.py:run_candidate:drop:1': only metrics, 'kube/election.py:LeaderElector.run:drop:7': the
+    process exits right afterwards, 'controlplane/candidate.py:run_candidate:drop:9': 'only Kubernetes Events, whose queue
+    is bounded', 'kube/election.py:LeaderElector._acquire_or_renew:bound:1': differs only at an exact instant, 'controlplane/candidate.py:run_candidate:drop:2': only
+    a metric, 'balancer/balancer.py:_Balancer._dial:drop:1': only a statistics counter}
