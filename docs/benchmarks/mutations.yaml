@@ -1,7 +1,7 @@
 apiVersion: ha/v1
 kind: Benchmark
 name: mutations
-question: How many bugs that nobody chose does the search find, and which branches does it reach?
+question: How many generated bugs does the search find, and which branches does it reach?
 measure: mutations
 topology: stacked-3
 rounds: 1

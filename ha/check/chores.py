@@ -36,7 +36,7 @@ def _other_cause(run: RecordedRun, end: ChoreEnd) -> str:
     if end.outcome == "wrong":
         return ""
     if run.off or not run.is_recovered or any(fault.is_permanent for fault in run.faults):
-        return "a loss that was not healed"
+        return "a permanent fault or a failed recovery"
     if any(one.fault == "clock-rate" or abs(one.offset_s or 0) > _OFFSET_MAX_S for one in experiment.faults):
-        return "a fault of a clock"
+        return "a clock fault"
     return ""

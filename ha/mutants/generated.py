@@ -1,4 +1,4 @@
-"""Mutations: bugs that nobody chose. They are generated from the source, so the search cannot be tuned to them.
+"""Mutations are bugs that are generated from the source, so the search cannot be tuned to them.
 
 A mutation negates a condition, moves a bound by one, or drops a statement. Its name is stable while its function does
 not change: ``raft/core.py:RaftCore.tick:negate:2`` negates the second condition of that function.

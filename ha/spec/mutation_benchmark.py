@@ -18,7 +18,7 @@ class Mutations(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=True, k
     the source: a negated condition, a bound that is off by one, or a dropped statement.
     """
 
-    seed: Annotated[int, Meta(ge=0, description="Draws the sample. Report a seed that nobody has worked on.")] = 1
+    seed: Annotated[int, Meta(ge=0, description="Draws the sample. Report a seed that was not used for tuning.")] = 1
     count: Annotated[int, Meta(ge=1, le=1000, description="The size of the sample, without equivalent ones.")] = 100
     equivalent: Annotated[
         dict[str, str], Meta(description="Mutations that break no guarantee, each with the reason. They are skipped.")
