@@ -43,7 +43,6 @@ from ha.workload.pacing import Arrivals
 _POLL_S, _POLL_MAX_S = 0.25, 4.0
 _SLOWEST_S = 30.0
 """Extra time for the controllers' own delays, such as a Job's back-off."""
-_CHECKS = ("pods", "expect", "resync_s")
 _EXITED = {"name": "pause", "image": "pause", "ready": False, "restartCount": 0}
 _STATUSES: Mapping[PodState, Object] = {
     "ready": {"phase": "Running", "podIP": "192.0.2.1", "conditions": [{"type": "Ready", "status": "True"}]},
@@ -128,8 +127,8 @@ class _Chore:
     async def confirm(self, limit_s: float) -> None:
         """If all steps are done, wait for the last state once more."""
         if self._step_index == len(self._steps):
-            self._steps[-1] = {name: one for name, one in self._steps[-1].items() if name in _CHECKS}
-            self._step_index, self._match_count = self._step_index - 1, 1
+            self._step_index -= 1
+            self._sent_count, self._match_count = len(self._requests(self._step())), 1
             await self.advance(trio.Event(), limit_s)
 
     async def _attempt(self) -> bool:
