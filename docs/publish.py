@@ -44,6 +44,7 @@ RUNS: dict[str, dict[str, object]] = {
     "load-balancer": {"rounds": 3},
     "memory": {"rounds": 1},
     "network": {},
+    "release": {"rounds": 3, "cycles": 1},
     "scale": {"cases": [{"nodes": 100, "pods": 1000}]},
     "simulation": {"rounds": 3},
     "mutants": {"rounds": 1, "shrink": "5s", "mutants": sorted(get_args(MutantName))[::13]},

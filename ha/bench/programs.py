@@ -9,6 +9,7 @@ import msgspec
 from ha.spec import Benchmark
 from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
+from ha.spec.release_benchmark import ReleaseBenchmark
 from ha.systems import require_runnable
 from ha.world.real.namespaces.probe import require_namespaces
 
@@ -23,6 +24,10 @@ def with_programs(spec: B) -> B:
         require_namespaces()
     elif spec.measure in ("mutants", "simulation-speed"):
         return spec
+    elif isinstance(spec, ReleaseBenchmark):
+        from ha.bench.release import find_commit  # noqa: PLC0415  (the memory benchmark would count it)
+
+        return msgspec.structs.replace(spec, revision=find_commit(spec))
     elif isinstance(spec, Fidelity):
         return _fidelity_with_programs(spec)
     elif isinstance(spec, Comparison):

@@ -27,6 +27,7 @@ MEASURES: dict[MeasureName, str] = {
     "mutants": "ha.bench.mutants:MEASURE",
     "mutations": "ha.bench.mutations:MEASURE",
     "network": "ha.bench.network:MEASURE",
+    "release": "ha.bench.release:MEASURE",
     "scale": "ha.bench.scale:MEASURE",
     "simulation-speed": "ha.bench.simulation_speed:MEASURE",
     "store-throughput": "ha.bench.store_throughput:MEASURE",

@@ -29,6 +29,11 @@ METHODS = {
     "checker": "The histories are generated in memory, so the times exclude reading a file. Histories with revisions "
     "are much faster to check than those with values alone. In the cases with *lists*, an operation is a transaction.",
     "simulation": "The figure includes all components, the observers and the recording.",
+    "release": "Both versions run `ha run stacked-3 --world sim` and `ha fuzz stacked-3 --jobs 1` in turn, with the "
+    "same Python, libraries and seeds. The times include start-up and all forks, but no compiling. A case counts if it "
+    "was healed and is not inconclusive. The searches draw different cases: ours heals every path on etcd alone, and "
+    "those are the cheapest. So that ratio does not measure the speed of the simulation. Memory is the proportional "
+    "set size of all processes, sampled five times a second. The benchmark needs a git clone with its history.",
     "mutants": "Each search runs `ha fuzz` on one core with one planted bug. [The search](search.md#what-it-finds) "
     "was tuned on these bugs.",
     "mutations": "Each search runs `ha fuzz` on one core with one [generated bug](search.md#generated-bugs).",
@@ -83,6 +88,10 @@ def _section(name: str, method: str) -> Iterator[str]:
         yield from [*(f"- {note}" for note in result.notes), ""]
     if result.measure == "fidelity":
         yield from [*_joined(result.tables), ""]
+    if result.measure == "release":
+        for table in result.tables:
+            cells = (list(map(text.figure, row)) for row in table.rows)
+            yield from [f"{table.title}:", "", *table_rows(table.columns, cells), "", table.note, ""]
     if result.measure == "store-throughput":
         yield from [wins(result.rows), ""]
     rounds = text.capitalized(text.plural(result.rounds, "round"))

@@ -27,6 +27,7 @@ _LIMITED: Mapping[MeasureName, tuple[str, tuple[str, ...]]] = {
     "load-balancer": ("always compares our load balancer with HAProxy, without a cluster", ("timings",)),
     "mutants": ("searches for bugs of our components in the simulation", ()),
     "network": ("starts no cluster", ()),
+    "release": ("runs the same commands in two versions of ha", ()),
     "simulation-speed": ("simulates our components, with the timings of each case", ("behaviour",)),
     "store-throughput": ("always compares our store with the real etcd", (*_STORE_OPTIONS, "behaviour", "timings")),
 }

@@ -33,6 +33,7 @@ MeasureName: TypeAlias = Literal[
     "mutants",
     "mutations",
     "network",
+    "release",
     "scale",
     "simulation-speed",
     "store-throughput",

@@ -19,6 +19,7 @@ from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
 from ha.spec.mutation_benchmark import Mutations
 from ha.spec.network_benchmark import NetworkBenchmark
+from ha.spec.release_benchmark import ReleaseBenchmark
 from ha.spec.scale_benchmark import Scale
 
 MEASURES: dict[MeasureName, type[Benchmark]] = {
@@ -33,6 +34,7 @@ MEASURES: dict[MeasureName, type[Benchmark]] = {
     "mutants": Mutants,
     "mutations": Mutations,
     "network": NetworkBenchmark,
+    "release": ReleaseBenchmark,
     "scale": Scale,
     "simulation-speed": SimulationSpeed,
     "store-throughput": StoreThroughput,

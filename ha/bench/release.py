@@ -1,0 +1,215 @@
+"""Compares this version of ha with another revision of its checkout, by running the commands of both in turn.
+
+Both use this Python and its libraries, so only the source of ha differs. Both first run each command unmeasured, which
+fills a private cache of bytecode. The processor time is that of a command with all its workers and forks. The memory
+is the highest sampled sum of their proportional set sizes.
+
+A search covers whole cycles of seeds, because the seeds of a cycle differ widely in cost. A case counts if it was
+healed and its verdict is not inconclusive. A command that does not pass ends the benchmark: it did other work.
+"""
+
+from __future__ import annotations
+
+import os  # noqa: TID251  (the environment of the commands)
+import resource
+import subprocess  # noqa: TID251  (runs git and ha, outside of every world)
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory, TemporaryFile
+
+import msgspec
+
+from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.fuzz.tasks import CYCLE
+from ha.history.benchmark import FigureTable, Row
+from ha.spec.problems import Problem, SpecError
+from ha.spec.release_benchmark import ReleaseBenchmark
+from ha.world.real.resource_usage import measure_processes
+
+_CHECKOUT = Path(__file__).parents[2]
+_SAMPLER = Path(__file__).with_name("sampler.py")
+_HA = ("-m", "ha.cli.main")
+_RUN, _SEARCH = "run", "search"
+_MEMORY_EVERY_S = 0.2
+_PACKAGES = 12
+"""The number that the profile shows."""
+
+
+class _Usage(msgspec.Struct, frozen=True):
+    """What one command used. `checked`: the cases of a search that count."""
+
+    cpu_s: float
+    memory_mib: float
+    checked: int = 0
+
+
+class _Figures(msgspec.Struct, frozen=True):
+    ours: _Usage
+    reference: _Usage
+    profile: dict[str, float] = {}
+    """Processor seconds by package. Only the first run has it."""
+
+
+class _Tally(msgspec.Struct, frozen=True):
+    """A part of the output of ``ha fuzz --json``."""
+
+    healed: int
+    inconclusive: int
+
+
+@dataclass(frozen=True)
+class _Version:
+    """The source of ha in `root`. Its commands work and keep their bytecode in `scratch`."""
+
+    name: str
+    root: Path
+    scratch: Path
+
+    def call(self, arguments: Sequence[str], *, program: Sequence[str] = _HA) -> tuple[_Usage, bytes]:
+        """Run a command, and return its usage and output. Raises CannotMeasureError unless it passes."""
+        environment = os.environ | {
+            "PYTHONPATH": str(self.root),
+            "PYTHONPYCACHEPREFIX": str(self.scratch / "bytecode"),
+            "PYTHONDONTWRITEBYTECODE": "",
+        }
+        command = [sys.executable, "-P", *program, *arguments]
+        with TemporaryFile() as out, TemporaryFile() as errors:
+            before_s = _children_s()
+            with subprocess.Popen(command, cwd=self.scratch, env=environment, stdout=out, stderr=errors) as process:  # noqa: S603
+                peak_bytes = _wait_sampling_memory(process)
+            usage = _Usage(_children_s() - before_s, peak_bytes / 2**20)
+            out.seek(0)
+            errors.seek(0)
+            if process.returncode != 0:
+                last = "\n".join(errors.read().decode(errors="replace").splitlines()[-5:])
+                message = f"`ha {' '.join(arguments)}` of {self.name} ended with exit code {process.returncode}"
+                raise CannotMeasureError(f"{message}\n{last}".strip())
+            return usage, out.read()
+
+    def run(self, topology: str, seed: int, *, program: Sequence[str] = _HA) -> _Usage:
+        return self.call(["run", topology, "--world", "sim", "--seed", str(seed)], program=program)[0]
+
+    def search(self, topology: str, first_seed: int, seeds: int) -> _Usage:
+        arguments = ["fuzz", topology, "--seed", str(first_seed), "--seeds", str(seeds), "--jobs", "1", "--json"]
+        usage, output = self.call(arguments)
+        tally = msgspec.json.decode(output, type=_Tally)
+        return msgspec.structs.replace(usage, checked=tally.healed - tally.inconclusive)
+
+    def profile(self, topology: str, seed: int) -> dict[str, float]:
+        file = self.scratch / "profile.json"
+        self.run(topology, seed, program=[str(_SAMPLER), str(file)])
+        return msgspec.json.decode(file.read_bytes(), type=dict[str, float])
+
+    def compile(self, topology: str) -> None:
+        """Compile all of ha, and what its commands import."""
+        self.call([str(self.root / "ha")], program=["-m", "compileall", "-q"])
+        self.run(topology, 0)
+        self.search(topology, 0, 1)
+
+
+def _children_s() -> float:
+    """Return the processor time of all descendants that have ended."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def _wait_sampling_memory(process: subprocess.Popen[bytes]) -> int:
+    """Wait for a process. Return the most bytes that it used together with its descendants."""
+    peak_bytes = 0
+    try:
+        while process.poll() is None:
+            for usage in measure_processes([process.pid]).values():
+                peak_bytes = max(peak_bytes, usage.memory_bytes)
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(_MEMORY_EVERY_S)
+    finally:
+        process.kill()
+    return peak_bytes
+
+
+def _git(spec: ReleaseBenchmark, *arguments: str, **variables: str) -> str:
+    """Run git on the checkout, and return its output. Raises SpecError."""
+    command = ["git", f"--git-dir={_CHECKOUT / '.git'}", *arguments]
+    try:
+        done = subprocess.run(command, env=os.environ | variables, capture_output=True, check=True, text=True)  # noqa: S603
+    except (OSError, subprocess.CalledProcessError) as error:
+        reason = error.stderr.strip() if isinstance(error, subprocess.CalledProcessError) else str(error)
+        message = f"cannot read {spec.revision!r} from {_CHECKOUT} ({reason})"
+        allowed = "a revision of ha, when ha runs from a git clone with its whole history"
+        raise SpecError([Problem(file=spec.name, field="revision", message=message, allowed=allowed)]) from error
+    return done.stdout.strip()
+
+
+def find_commit(spec: ReleaseBenchmark) -> str:
+    """Return the commit that the revision names now. Raises SpecError."""
+    return _git(spec, "rev-parse", "--verify", "--short=12", f"{spec.revision}^{{commit}}")
+
+
+def _export(spec: ReleaseBenchmark, scratch: Path) -> Path:
+    """Write the files of the revision. A private index leaves the checkout unchanged."""
+    root, index = scratch / "reference", str(scratch / "index")
+    root.mkdir()
+    _git(spec, f"--work-tree={root}", "read-tree", "--reset", "-u", spec.revision, GIT_INDEX_FILE=index)
+    if not (root / "ha" / "__init__.py").exists():  # Python would import ours instead
+        raise SpecError([Problem(file=spec.name, field="revision", message=f"{spec.revision} has no package ha")])
+    return root
+
+
+def _run(spec: ReleaseBenchmark, session: Session[_Figures]) -> None:
+    with TemporaryDirectory(prefix="ha-release-") as directory:
+        scratch, seeds = Path(directory), spec.cycles * CYCLE
+        ours = _Version("this version", _CHECKOUT, scratch)
+        reference = _Version(spec.revision, _export(spec, scratch), scratch)
+        for version in (ours, reference):
+            session.listener.note(f"compiling {version.name}")
+            version.compile(spec.topology)
+        for i, case in session.pending():
+            used = {
+                one: one.run(spec.topology, i + 1) if case == _RUN else one.search(spec.topology, i * seeds, seeds)
+                for one in rotated([ours, reference], i)
+            }
+            profile = ours.profile(spec.topology, i + 1) if (i, case) == (0, _RUN) else {}
+            session.record(i, case, _Figures(used[ours], used[reference], profile))
+            for version, usage in used.items():
+                cases = f", {usage.checked} healed cases" if case == _SEARCH else ""
+                session.listener.note(f"{case} of {version.name}: {usage.cpu_s:.1f} core s{cases}")
+
+
+def _profile_table(spent_s: dict[str, float]) -> FigureTable:
+    shares = sorted(((100 * one / sum(spent_s.values()), name) for name, one in spent_s.items()), reverse=True)
+    rest = [(sum(share for share, _ in shares[_PACKAGES:]), "all others")] if shares[_PACKAGES:] else []
+    return FigureTable(
+        title="Our run by package",
+        note="The profile samples one more run. Built-in functions and the standard library count for their caller.",
+        columns=["package", "% of processor time"],
+        rows=[[name, round(share, 1)] for share, name in shares[:_PACKAGES] + rest],
+    )
+
+
+def _summarize(spec: ReleaseBenchmark, session: Session[_Figures]) -> Measured:
+    rows: list[Row] = []
+    for case in session.measured:
+        sides = [one.ours for one in session.figures(case)], [one.reference for one in session.figures(case)]
+        if case == _RUN:
+            ours, reference = ([one.cpu_s for one in side] for side in sides)
+            rows.append(row("run: processor time", "s", ours, reference, ratio_at_most=spec.run_ratio_at_most))
+        else:
+            ours, reference = ([60 * one.checked / one.cpu_s for one in side] for side in sides)
+            target = spec.search_ratio_at_least
+            rows.append(row("search: healed cases", "/ core min", ours, reference, ratio_at_least=target))
+        ours, reference = ([one.memory_mib for one in side] for side in sides)
+        rows.append(row(f"{case}: peak memory", "MiB", ours, reference, at_most=spec.memory_at_most_mib))
+    tables = [_profile_table(one.profile) for one in session.figures(_RUN) if one.profile]
+    return Measured(rows=rows, tables=tables, reference=f"ha at commit {spec.revision}")
+
+
+MEASURE = Measure(
+    reference="another revision of ha",
+    figures=_Figures,
+    cases=lambda _spec: [_RUN, _SEARCH],
+    run=_run,
+    summarize=_summarize,
+)
