@@ -8,6 +8,7 @@ observer, pod_runs       watch a cluster from outside and record every change as
 workloads                the clients
 final, invariants        the inspection after recovery, and the checkers
 monitors, hiccups, small_buffers   the `internals` of a simulation
+rigs                               another one: single components with scripted neighbours
 keep, cluster_state      what ``ha up`` adds for Kubernetes
 kubeconfig, prometheus   the configuration files for kubectl and Prometheus
 """

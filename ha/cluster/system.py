@@ -12,6 +12,7 @@ from ha.cluster.hiccups import hiccups
 from ha.cluster.invariants import CHECKERS, has_monitors
 from ha.cluster.monitors import monitored
 from ha.cluster.plan import PROGRAMS
+from ha.cluster.rigs import run_rigs
 from ha.cluster.small_buffers import small_buffers
 from ha.mutants import planted
 from ha.spec import Experiment, Scenario, Topology
@@ -51,6 +52,9 @@ class _Kubernetes:
     @contextmanager
     def instrument(self, scenario: Scenario, findings: Findings, random: Callable[[], Random]) -> Iterator[None]:
         internals = scenario.experiment.internals
+        if "rigs" in internals and has_monitors(scenario):
+            with planted(scenario.mutant):
+                findings.violations += run_rigs(scenario.seed or 0)
         with (
             planted(scenario.mutant),
             small_buffers() if "small-buffers" in internals else nullcontext(),

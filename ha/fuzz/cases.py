@@ -71,7 +71,7 @@ def _chores_root(space: Space, seed: int) -> Path:
     is_hardened = _draw_behaviour(space, seed - CHORES + CONTROL_PLANE) == "upstream"
     behaviour = _fixed_behaviour(space) or ("hardened" if is_hardened else "upstream")
     workloads = [Workload(type="chores"), Workload(type="register", clients=3, rate_per_s=2.0, keys=1)]
-    internals: list[Internal] = ["monitors"] if seed % 4 else ["monitors", "hiccups"]
+    internals: list[Internal] = ["monitors", "rigs"] if seed % 4 else ["monitors", "rigs", "hiccups"]
     base = _scenario(space, seed, replace(topology, behaviour=behaviour), workloads, internals)
     base = replace(base, experiment=replace(base.experiment, observe_s=4 * _OBSERVE_S))
     return Path(base_scenario=base, steps=(Step(seed=0, length_s=Random(f"{seed}/past").randint(1, 20) / 4),))

@@ -231,7 +231,7 @@ SafetyChecker: TypeAlias = Literal[
 """Checkers of invariants, which hold in every run."""
 Checker: TypeAlias = Literal[SafetyChecker, "liveness", "availability", "recovery", "repair", "loss"]
 """All checkers. Those after `SafetyChecker` check what an experiment expects."""
-Internal: TypeAlias = Literal["monitors", "small-buffers", "hiccups"]
+Internal: TypeAlias = Literal["monitors", "small-buffers", "hiccups", "rigs"]
 """What a simulation can add to the components."""
 
 Phase: TypeAlias = Literal[

@@ -11,11 +11,11 @@ from typing import Any
 import orjson
 import trio
 
+from ha.cluster.rigs.store import FakeEtcd
 from ha.controlplane import apiserver
 from ha.etcd.machine import EtcdMachine
 from ha.http import Client, Response
 from ha.world import Address, with_tls
-from tests.fakes.etcd import FakeEtcd
 from tests.fakes.world import FakeWorld
 
 CONFIGMAPS = "/api/v1/namespaces/default/configmaps"

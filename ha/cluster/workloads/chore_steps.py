@@ -18,6 +18,7 @@ PodState: TypeAlias = Literal["ready", "unready", "succeeded", "failed"]
 NAMESPACE_PREFIX = "ha-chore-"
 _KINDS = {kind.kind: kind for kind in reversed(KINDS)}
 _PRESENT = "*"
+_FILE = Path(__file__).with_name("chores.yaml")
 
 
 class ChoreStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -29,6 +30,8 @@ class ChoreStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     evict: list[str] = []
     refused: int = 0
     """The HTTP status with which every request of this step must be refused."""
+    wait_s: float = 0.0
+    """A pause after the requests."""
     pods: dict[PodState, Object] = {}
     """While the step waits, it sets this state on the Pods that match the pattern, as a kubelet would."""
     expect: dict[str, Any] = {}
@@ -38,9 +41,9 @@ class ChoreStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 @cache
-def chores() -> dict[str, list[Object]]:
+def chores(file: Path = _FILE) -> dict[str, list[Object]]:
     """Return the steps of each chore, with their variables."""
-    text = Path(__file__).with_name("chores.yaml").read_text(encoding="utf-8")
+    text = file.read_text(encoding="utf-8")
     found: dict[str, list[Object]] = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))["chores"]  # noqa: S506  (both are safe)
     return found
 

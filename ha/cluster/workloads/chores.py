@@ -56,7 +56,7 @@ class Chores:
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._client = context.kube_client()
-        self._chores: list[_Chore] = []
+        self._chores: list[Chore] = []
         self._load_s = 0.0
 
     async def set_up(self) -> None:
@@ -65,7 +65,7 @@ class Chores:
         await api.aclose()
         for name, steps in chores().items():
             variables = {"namespace": NAMESPACE_PREFIX + name, "node": name_of(nodes[-1]), "nodes": len(nodes)}
-            self._chores.append(_Chore(self._client, name, steps, variables))
+            self._chores.append(Chore(self._client, name, steps, variables))
 
     async def run(self, _arrivals: Arrivals, until: trio.Event) -> None:
         begun_s = trio.current_time()
@@ -77,7 +77,7 @@ class Chores:
         """Finish all chores. A controller's back-off may be as long as the outage was."""
         limit_s = self._context.patience_s + _SLOWEST_S + self._load_s
 
-        async def finish(chore: _Chore) -> None:
+        async def finish(chore: Chore) -> None:
             try:
                 await chore.advance(trio.Event(), limit_s)
                 await chore.confirm(limit_s)
@@ -89,7 +89,7 @@ class Chores:
         return []
 
 
-class _Chore:
+class Chore:
     """One script and its progress. It can stop between any two requests, and continue later."""
 
     def __init__(self, client: KubeClient, name: str, steps: list[Object], variables: dict[str, object]) -> None:
@@ -98,7 +98,7 @@ class _Chore:
         self._steps = [{"write": {f"{NAMESPACE.kind}/{self._namespace}": {}}}, *steps]
         self._step_index = self._sent_count = self._match_count = 0
         """The counts are of the current step: its requests that succeeded, and how often its state was seen."""
-        self._problem = ""
+        self._problem, self._waited_step = "", -1
         self._is_wrong = self._is_uncertain = False
 
     def end(self, at_s: float) -> ChoreEnd:
@@ -112,7 +112,7 @@ class _Chore:
     async def advance(self, until: trio.Event, limit_s: float) -> None:
         """Run steps until `until` is set, or one takes longer than `limit_s`."""
         while self._step_index < len(self._steps):
-            deadline_s, pause_s = trio.current_time() + limit_s + self._step().resync_s, _POLL_S
+            deadline_s, pause_s = trio.current_time() + limit_s + self._delay_s(), _POLL_S
             while self._is_wrong or not await self._attempt():
                 with trio.move_on_after(_POLL_S if self._match_count else pause_s):
                     await until.wait()
@@ -123,6 +123,10 @@ class _Chore:
 
     def _step(self) -> ChoreStep:
         return resolve(self._steps[self._step_index], self._variables)
+
+    def _delay_s(self) -> float:
+        step = self._step()
+        return step.wait_s + step.resync_s
 
     async def confirm(self, limit_s: float) -> None:
         """If all steps are done, wait for the last state once more."""
@@ -140,6 +144,9 @@ class _Chore:
                 if not await self._send(key, request, step.refused):
                     return False
                 self._sent_count += 1
+            if step.wait_s and self._waited_step != self._step_index:
+                self._waited_step = self._step_index
+                await trio.sleep(step.wait_s)
             if self._sent_count > was_sent and step.expect and not step.refused:
                 self._problem = "the result was not read"
                 return False

@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 import trio
 
+from ha.cluster.rigs.store import FakeEtcd
 from ha.controlplane import apiserver
 from ha.etcd import member
 from ha.http import Client, HttpError
 from ha.world import Address
 from tests.fakes.apiserver import CONFIGMAPS, Api, configmap
-from tests.fakes.etcd import FakeEtcd
 from tests.fakes.world import FakeWorld
 
 NODES = ("cp-1", "cp-2", "cp-3")

@@ -28,7 +28,9 @@ def _run(monkeypatch, *names, faults=()):
         monkeypatch.setattr(chores, "chores", lambda: chosen)
     root = draw_root(Space(topology=load_topology("single-node")), 1)
     path = replace(root, steps=(Step(seed=1, length_s=4, faults=faults),))
-    return run_scenario(KUBERNETES, path.scenario(), seed=1)[0]
+    scenario = path.scenario()
+    without_rigs = replace(scenario.experiment, internals=["monitors"])
+    return run_scenario(KUBERNETES, replace(scenario, experiment=without_rigs), seed=1)[0]
 
 
 def _claim(run, checker):
@@ -75,7 +77,7 @@ def test_endpoints_go_with_their_service_even_if_no_controller_sees_that(monkeyp
 
 
 def test_a_chore_with_an_unknown_outcome_is_no_violation(monkeypatch):
-    write, lost = chores._Chore._write, []
+    write, lost = chores.Chore._write, []
 
     async def lose_one_response(self, key, body):
         await write(self, key, body)
@@ -83,7 +85,7 @@ def test_a_chore_with_an_unknown_outcome_is_no_violation(monkeypatch):
             lost.append(key)
             raise ConnectionLost("lost")
 
-    monkeypatch.setattr(chores._Chore, "_write", lose_one_response)
+    monkeypatch.setattr(chores.Chore, "_write", lose_one_response)
     monkeypatch.setattr(CronJobController, "_delete_history", _nothing)
     run = _run(monkeypatch, "cron-job")
     assert (run.result.verdict, _claim(run, "chores").held) == ("inconclusive", None)

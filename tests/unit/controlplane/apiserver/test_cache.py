@@ -2,6 +2,7 @@ import pytest
 import trio
 import trio.testing
 
+from ha.cluster.rigs.store import FakeEtcd
 from ha.controlplane.apiserver.cache import ResourceCache, WatchCache
 from ha.controlplane.apiserver.codec import codec_of
 from ha.controlplane.apiserver.store import Store, Stored
@@ -10,7 +11,6 @@ from ha.controlplane.apiserver.strategy import Strategy
 from ha.etcd.api import KeyValue, PutRequest, WatchBatch, WatchEvent
 from ha.etcd.commands import encode
 from ha.kube.kinds import CONFIG_MAP, ENDPOINTS, POD, SERVICE
-from tests.fakes.etcd import FakeEtcd
 
 
 def stored(name: str, revision: int, **data: str) -> Stored:

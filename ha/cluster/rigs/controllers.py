@@ -1,0 +1,79 @@
+"""The rig of the controllers: chores without faults, so each step must finish within seconds.
+
+In a cluster, a new leader reconciles every object, which hides a change that a controller has missed. Here it takes
+over only at the end, and must find nothing to do. The rig has no scheduler and no kubelet.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+import trio
+
+from ha.cluster.rigs.api import API_SERVER, api_server
+from ha.cluster.rigs.base import Network, Rig
+from ha.cluster.rigs.store import FakeEtcd
+from ha.cluster.workloads.chore_steps import NAMESPACE_PREFIX, chores
+from ha.cluster.workloads.chores import Chore
+from ha.concurrency import background, gather
+from ha.controlplane import apiserver, controller_manager
+from ha.etcd.api import RangeRequest, RangeResult
+from ha.kube.client import KubeClient
+from ha.kube.events import EventRecorder
+from ha.kube.kinds import NODE, Object
+from ha.kube.meta import timestamp
+from ha.kube.volumes import PROVISIONER
+
+_NEED_KUBELET = ("volumes", "endpoints")
+_STEP_S = 3.0
+_RECHECK_S = 10.0
+"""The controller of tokens does not watch ServiceAccounts, but polls."""
+_CONFIG = controller_manager.Config(
+    name="rig",
+    api_server=str(API_SERVER),
+    node_monitor_grace_s=40.0,
+    node_eviction_rate_per_s=0.1,
+    job_backoff_s=1.0,
+)
+
+
+async def run_controllers(rig: Rig) -> None:
+    net, store = Network(), FakeEtcd()
+    host, client = rig.host("controllers", net), KubeClient(net, API_SERVER, user_agent="rig", timeout_s=10.0)
+    own = chores(Path(__file__).with_name("chores.yaml"))
+    last = {"nodes": own["nodes"]}  # other chores count the nodes
+    first = {name: steps for name, steps in (chores() | own).items() if name not in (*_NEED_KUBELET, *last)}
+
+    async def lead() -> None:
+        manager = controller_manager.make_manager(client, EventRecorder(client, "rig", host=host), _CONFIG, host=host)
+        async with background(manager.run):
+            await manager.lead()
+
+    async def finish(name: str, steps: list[Object]) -> None:
+        variables = {"node": "a", "nodes": 1, "provisioner": PROVISIONER, "now": timestamp(host.wall_clock())}
+        prompt = [{**step, "resync_s": _RECHECK_S * (name == "token")} for step in steps]
+        chore = Chore(client, name, prompt, {"namespace": NAMESPACE_PREFIX + name, **variables})
+        await chore.advance(trio.Event(), _STEP_S)
+        end = chore.end(trio.current_time())
+        rig.require(end.outcome == "done", f"{name} stops at step {end.step}: {end.problem}")
+
+    async def finish_all(scripts: Mapping[str, list[Object]]) -> None:
+        await gather(lambda name: finish(name, scripts[name]), scripts)
+
+    config = apiserver.Config(name="rig", etcd=[], store_probe_period_s=5.0, store_probe_window_s=15.0)
+    async with api_server(rig, net, store, config):
+        ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+        await client.create(
+            NODE, {"metadata": {"name": "a", "labels": {"kubernetes.io/hostname": "a"}}, "status": ready}
+        )
+        async with background(lead):
+            await finish_all(first)
+            await trio.sleep(_STEP_S)
+        revision = store.machine.store.revision
+        async with background(lead):
+            await trio.sleep(1.0)
+            newer = store.machine.store.range(RangeRequest(b"\0", b"\0", min_mod_revision=revision + 1))
+            changed = [kv.key.decode() for kv in newer.kvs] if isinstance(newer, RangeResult) else []
+            rig.require(store.machine.store.revision == revision, f"a new leader changes or deletes objects: {changed}")
+            await finish_all(last)

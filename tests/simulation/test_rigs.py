@@ -1,0 +1,52 @@
+"""Each rig passes with the real component, and reports a broken one."""
+
+from __future__ import annotations
+
+import pytest
+
+from ha.balancer.backends import Pool
+from ha.cluster import rigs
+from ha.cluster.system import KUBERNETES
+from ha.controlplane.apiserver.watching import Watcher
+from ha.controlplane.controller_manager.node_lifecycle import NodeLifecycleController
+from ha.experiment.simulation import run_scenario
+from ha.kube import election
+from ha.spec import Experiment, Scenario, Workload
+from ha.spec.load import load_topology
+
+_BUGS = {
+    "load balancer": (Pool, "ejected", lambda _: [], "connection"),
+    "leader election": (election, "_JITTER", 1.7, "does not send GET"),
+    "API server": (Watcher, "_next_bookmark_s", lambda _: float("inf"), "bookmarks"),
+    "controllers": (NodeLifecycleController, "_permit_eviction", lambda *_: None, "nodes stops"),
+}
+
+
+def test_the_components_pass():
+    assert rigs.run_rigs(1) == []
+
+
+@pytest.mark.parametrize("name", rigs.RIGS)
+def test_a_rig_reports_a_bug(name, monkeypatch):
+    *bug, text = _BUGS[name]
+    monkeypatch.setattr(*bug)
+    monkeypatch.setattr(rigs, "RIGS", {name: rigs.RIGS[name]})
+    (violation,) = rigs.run_rigs(1)
+    assert name in violation.reason
+    assert text in violation.reason
+
+
+def test_a_violation_in_a_rig_fails_the_run(monkeypatch):
+    monkeypatch.setattr(*_BUGS["load balancer"][:3])
+    topology, workloads = load_topology("etcd-3"), [Workload(type="put", rate_per_s=5.0)]
+    experiment = Experiment(
+        name="e",
+        claim="c",
+        topologies=[topology.name],
+        duration_s=0.5,
+        workloads=workloads,
+        faults=[],
+        internals=["monitors", "rigs"],
+    )
+    scenario = Scenario(name="s", topology=topology, experiment=experiment, world="sim")
+    assert run_scenario(KUBERNETES, scenario, seed=1)[0].result.convicted_by == ["monitors"]
