@@ -71,9 +71,18 @@ class Controller(ABC):
         return timestamp(self._host.wall_clock())
 
     async def _delete(
-        self, kind: Kind, obj: Object, *, grace_period_s: int | None = None, propagation_policy: str | None = None
+        self,
+        kind: Kind,
+        obj: Object,
+        *,
+        grace_period_s: int | None = None,
+        propagation_policy: str | None = None,
+        if_unchanged: bool = False,
     ) -> None:
-        """Delete an object unless it is gone or was replaced by another one of the same name."""
+        """Delete an object unless it is gone or was replaced by another one of the same name.
+
+        `if_unchanged`: also keep it if it has changed since it was read.
+        """
         meta = obj["metadata"]
         with Tolerating(404, 409):
             await self._client.delete(
@@ -81,6 +90,7 @@ class Controller(ABC):
                 meta["name"],
                 meta.get("namespace"),
                 uid=meta["uid"],
+                resource_version=meta["resourceVersion"] if if_unchanged else None,
                 grace_period_s=grace_period_s,
                 propagation_policy=propagation_policy,
             )

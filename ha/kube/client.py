@@ -210,16 +210,18 @@ class KubeClient:
         namespace: str | None = None,
         *,
         uid: str | None = None,
+        resource_version: str | None = None,
         grace_period_s: int | None = None,
         propagation_policy: str | None = None,
     ) -> Object:
-        """Delete an object, if its uid is the given one."""
+        """Delete an object, if its uid and its resource version are the given ones."""
+        preconditions = {k: v for k, v in (("uid", uid), ("resourceVersion", resource_version)) if v is not None}
         options: Object = {
             "kind": "DeleteOptions",
             "apiVersion": "v1",
             "gracePeriodSeconds": grace_period_s,
             "propagationPolicy": propagation_policy,
-            "preconditions": None if uid is None else {"uid": uid},
+            "preconditions": preconditions or None,
         }
         body = {k: v for k, v in options.items() if v is not None}
         return await self._call("DELETE", kind.path(namespace, name), body)

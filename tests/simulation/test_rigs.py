@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+import trio
 
 from ha.balancer.backends import Pool
 from ha.cluster import rigs
@@ -11,6 +12,7 @@ from ha.controlplane.apiserver.watching import Watcher
 from ha.controlplane.controller_manager.node_lifecycle import NodeLifecycleController
 from ha.experiment.simulation import run_scenario
 from ha.kube import election
+from ha.kube.client import Watch
 from ha.spec import Experiment, Scenario, Workload
 from ha.spec.load import load_topology
 
@@ -50,3 +52,17 @@ def test_a_violation_in_a_rig_fails_the_run(monkeypatch):
     )
     scenario = Scenario(name="s", topology=topology, experiment=experiment, world="sim")
     assert run_scenario(KUBERNETES, scenario, seed=1)[0].result.convicted_by == ["monitors"]
+
+
+def test_the_garbage_collector_keeps_an_orphan_that_its_informer_shows_late(monkeypatch):
+    receive = Watch.__anext__
+
+    async def delay_replica_sets(watch):
+        event = await receive(watch)
+        if event.object["kind"] == "ReplicaSet" and not event.object["metadata"].get("ownerReferences"):
+            await trio.sleep(0.1)
+        return event
+
+    monkeypatch.setattr(Watch, "__anext__", delay_replica_sets)
+    monkeypatch.setattr(rigs, "RIGS", {"controllers": rigs.RIGS["controllers"]})
+    assert rigs.run_rigs(1) == []

@@ -127,9 +127,9 @@ class GarbageCollector(Controller):
             return
         self._host.log("deleting object without owner", kind=kind.kind, name=meta["name"])
         holds_owner = bool(waiting) and bool(self._dependents.get(uid_of(obj)))
-        await self._delete(
-            kind, obj, propagation_policy="Foreground" if holds_owner else propagation_of(obj) or "Background"
-        )
+        policy = "Foreground" if holds_owner else propagation_of(obj) or "Background"
+        # The informer may show that the owner is gone before it shows that the owner has orphaned this object.
+        await self._delete(kind, obj, propagation_policy=policy, if_unchanged=True)
 
     async def _exists(self, owner: Object, namespace: str | None) -> bool:
         if owner["uid"] in self._key_by_uid:
