@@ -9,21 +9,21 @@ from msgspec import Meta, field
 
 from ha.spec.vocabulary import Engine, EtcdTopology, LoadBalancerEngine, Period, Placement, Reads, Seconds
 
-Quota: TypeAlias = Annotated[
-    int,
-    Meta(
-        ge=1 << 16,
-        le=1 << 40,
-        description="The largest size of a member's database in bytes, like etcd's `--quota-backend-bytes`. A member "
-        "that reaches it raises the alarm NOSPACE, and all members refuse to write.",
-    ),
+_QUOTA = (
+    "The largest size of a member's database in bytes, like etcd's `--quota-backend-bytes`. A member that reaches it "
+    "raises the alarm NOSPACE, and all members refuse to write."
+)
+Quota: TypeAlias = Annotated[int, Meta(ge=1 << 16, le=1 << 40, description=_QUOTA)]
+_SnapshotCount = Annotated[
+    int, Meta(ge=1, le=1_000_000, description="Log entries between two snapshots, like etcd's flag of this name.")
 ]
 
 
 class EtcdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Values of the store that an experiment needs. They replace those of the topology."""
 
-    quota_bytes: Quota = msgspec.field(name="quota")
+    quota_bytes: Annotated[Quota | None, Meta(description=_QUOTA)] = msgspec.field(name="quota", default=None)
+    snapshot_count: Annotated[_SnapshotCount | None, Meta(description="Log entries between two snapshots.")] = None
 
 
 class Etcd(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -58,9 +58,7 @@ class Etcd(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             "pysyncobj-stock has none, so its reads are stale. log: by a no-op command through the log, as in etcd 2."
         ),
     ] = "engine"
-    snapshot_count: Annotated[
-        int, Meta(ge=1, le=1_000_000, description="Log entries between two snapshots, like etcd's flag of this name.")
-    ] = 10_000
+    snapshot_count: _SnapshotCount = 10_000
     quota_bytes: Quota = msgspec.field(name="quota", default=2 << 30)
     strict_reconfig_check: Annotated[
         bool, Meta(description="Refuse a change of the members that would cost the quorum, like etcd's flag.")

@@ -128,9 +128,11 @@ def override_topology(  # noqa: C901  (one branch for each option)
 
 
 def with_etcd_of(topology: Topology, experiments: Sequence[Experiment]) -> Topology:
-    """Return the topology with the smallest quota that its experiments set."""
-    quotas = [one.etcd.quota_bytes for one in experiments if one.etcd is not None]
-    etcd = msgspec.structs.replace(topology.etcd, quota_bytes=min(quotas, default=topology.etcd.quota_bytes))
+    """Return the topology with the smallest quota and snapshot count that its experiments set."""
+    settings, etcd = [one.etcd for one in experiments if one.etcd is not None], topology.etcd
+    quota_bytes = min((one.quota_bytes for one in settings if one.quota_bytes), default=etcd.quota_bytes)
+    count = min((one.snapshot_count for one in settings if one.snapshot_count), default=etcd.snapshot_count)
+    etcd = msgspec.structs.replace(etcd, quota_bytes=quota_bytes, snapshot_count=count)
     return msgspec.structs.replace(topology, etcd=etcd)
 
 

@@ -53,7 +53,7 @@ def test_a_topology_runs_alone_and_has_a_description(name: str) -> None:
     assert isinstance(spec, Topology)
     assert spec.description
     assert spec.timings_name != "upstream"
-    if name not in ("etcd-3-stock", "etcd-3-old"):  # the default experiment makes no claim for a broken store
+    if not name.endswith(("-stock", "-old")):  # the default experiment makes no claim for a broken store
         assert bool(advice(scenario(name))) == (name == UNWISE)
 
 
