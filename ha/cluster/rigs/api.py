@@ -18,13 +18,15 @@ from ha.cluster.rigs.base import INSTANT_S, Network, Rig
 from ha.cluster.rigs.store import FakeEtcd
 from ha.concurrency import background
 from ha.controlplane import apiserver
-from ha.etcd.api import RangeRequest, RangeResult
+from ha.etcd.api import DeleteRangeRequest, PutRequest, RangeRequest, RangeResult
 from ha.kube.kinds import CONFIG_MAP, CUSTOM_RESOURCE_DEFINITION, EVENT, POD, SECRET, Kind, Object
 from ha.world import Address
 
 API_SERVER = Address("192.0.2.1", 6443)
 _WIDGET = Kind("example.com", "v1", "Widget", "widgets", True)
+_WIDGETS = "/registry/example.com/widgets/default/"
 _SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+_TYPES = {"PATCH": "application/merge-patch+json", "APPLY": "application/apply-patch+yaml"}
 _STEPS, _LOG_SIZE, _SETTLE_S = 90, 4, 0.01
 _BOOKMARK_S, _COMPACTION_S, _CACHE_WAIT_S, _EVENT_TTL_S = 0.7, 4.0, 0.2, 20
 
@@ -56,19 +58,19 @@ async def run_api(rig: Rig) -> None:
         nursery.start_soon(_check_compaction, rig, store)
         for kind in (CONFIG_MAP, POD, _WIDGET):
             await _Client(rig, http.Client(net, API_SERVER), store, kind).play()
+        revision = store.machine.store.revision
+        await trio.sleep(3 * _COMPACTION_S + _SETTLE_S)  # a turn fails if the client has compacted further
+        rig.require(store.machine.store.compact_revision >= revision, "the API server does not compact the store")
 
 
 async def _check_compaction(rig: Rig, store: FakeEtcd) -> None:
-    """The API server keeps the history of one to two intervals, unless the client compacts too."""
-    revisions: list[int] = []
+    """The API server keeps the history of at least one interval."""
     while True:
-        revisions.append(store.machine.store.revision)
-        await trio.sleep(_COMPACTION_S)
+        revision = store.machine.store.revision
+        await trio.sleep(_COMPACTION_S - _SETTLE_S)
         turn = store.machine.store.range(RangeRequest(b"compact_rev_key"))
-        compacted = int(turn.kvs[0].value) if isinstance(turn, RangeResult) and turn.kvs else -1
-        rig.require(compacted <= revisions[-1], "the API server compacts recent history")
-        is_late = len(revisions) > 4 and min(compacted, store.machine.store.compact_revision) < revisions[-5]
-        rig.require(not is_late, "the API server does not compact the store")
+        compacted = int(turn.kvs[0].value) if isinstance(turn, RangeResult) and turn.kvs else 0
+        rig.require(compacted <= revision, "the API server compacts recent history")
 
 
 @dataclass
@@ -103,25 +105,64 @@ class _Client:
                 await self._random.choices(list(actions), list(actions.values()))[0]()
                 await trio.sleep(self._random.uniform(_SETTLE_S, 0.15))
                 self._rig.require(not any(one.expected for one in self._watches), "a watch misses an event")
+            await self._check_metrics()
         if self._kind is _WIDGET:
-            await self._lag(loses_history=True)
-            await self._define("v2")
-            await self._list()
+            await self._redefine()
+        elif self._kind is CONFIG_MAP:
+            await self._check_owners()
         await self._check_expiry()
 
-    async def _define(self, *more: str) -> None:
-        """Define the custom kind, or add versions."""
-        versions = [{"name": one, "served": True, "storage": one == "v1", "schema": _SCHEMA} for one in ("v1", *more)]
+    async def _check_metrics(self) -> None:
+        """No watch is leaked."""
+        lines = (await self._client.request("GET", "/metrics", timeout_s=1.0)).body.decode().splitlines()
+        values = {line.split("{")[0].split()[0]: line.split()[-1] for line in lines if line}
+        expected = {"apiserver_longrunning_requests": len(self._watches), "apiserver_watch_cache_following": 1}
+        for name, value in expected.items():
+            self._rig.require(float(values[name]) == value, f"{name} is {values[name]}, expected {value}")
+
+    async def _redefine(self) -> None:
+        """Objects follow the store while their kind is not served, and appear in a new version."""
+        await self._define("v1", is_served=False)
+        if self._random.random() < 0.5:
+            await self._store.compact(await self._delete_in_store(is_stalled=True))
+            self._store.watches_stalled = False
+            self._store.drop_watches()
+            await trio.sleep(0.25)
+        await self._delete_in_store(is_stalled=False)
+        for versions in (("v1",), ("v1", "v2")):
+            await self._define(*versions)
+            found = await self._request("GET", _WIDGET.path("default").replace("v1", versions[-1]), {})
+            self._rig.require([*map(_name, found["items"])] == [*self._state()], "a served version has wrong objects")
+
+    async def _delete_in_store(self, *, is_stalled: bool) -> int:
+        """Delete an object as another API server would. Return a later revision."""
+        self._store.watches_stalled = is_stalled
+        for name, obj in list(self._state().items())[:1]:
+            await self._store.txn([], [DeleteRangeRequest(f"{_WIDGETS}{name}".encode())])
+            self._record(obj, None)
+        for value in (b"1", b"2"):
+            await self._store.txn([], [PutRequest(b"other", value)])
+        return self._revision
+
+    async def _check_owners(self) -> None:
+        """Server-side apply changes nothing the second time, and conflicts with a field that an update has taken."""
+        path, body = CONFIG_MAP.path("kube-public", "applied"), self._new("applied", {"rig": "left"})
+        first = await self._request("APPLY", path, {"fieldManager": "one"}, body)
+        await trio.sleep(1.0)
+        second = await self._request("APPLY", path, {"fieldManager": "one"}, body)
+        self._rig.require(first == second, "a repeated apply changes an object")
+        await self._request("PATCH", path, {"fieldManager": "two"}, self._new("applied", {"rig": "right"}))
+        await self._request("APPLY", path, {"fieldManager": "one"}, body, 409)
+
+    async def _define(self, *served: str, is_served: bool = True) -> None:
+        """Define the custom kind, or change its versions."""
+        versions = [{"name": v, "served": is_served, "storage": v == "v1", "schema": _SCHEMA} for v in served or ["v1"]]
         names = {"kind": _WIDGET.kind, "plural": _WIDGET.plural}
         spec = {"group": _WIDGET.group, "scope": "Namespaced", "names": names, "versions": versions}
         name = "widgets.example.com"
-        path = CUSTOM_RESOURCE_DEFINITION.path(None, name if more else None)
-        await self._request("PATCH" if more else "POST", path, {}, {"metadata": {"name": name}, "spec": spec})
+        path = CUSTOM_RESOURCE_DEFINITION.path(None, name if served else None)
+        await self._request("PATCH" if served else "POST", path, {}, {"metadata": {"name": name}, "spec": spec})
         await trio.sleep(0.5)
-        self._first = self._revision
-        for version in more:
-            found = await self._request("GET", _WIDGET.path("default").replace("v1", version), {})
-            self._rig.require(len(found.get("items", ())) == len(self._state()), "a new version lacks objects")
 
     async def _check_expiry(self) -> None:
         event = {"metadata": {"generateName": "rig-"}, "involvedObject": {"namespace": "default"}}
@@ -159,7 +200,7 @@ class _Client:
     ) -> Object:
         """Send a request that must get a status. 0: any success."""
         target = f"{path}?{urlencode({name: value for name, value in query.items() if value != ''})}"
-        headers = {"content-type": "application/merge-patch+json" if method == "PATCH" else "application/json"}
+        headers, method = {"content-type": _TYPES.get(method, "application/json")}, method.replace("APPLY", "PATCH")
         data = b"" if body is None else orjson.dumps(body)
         response = await self._client.request(method, target, body=data, headers=headers, timeout_s=10.0)
         is_right = response.status == status if status else response.status < 300
@@ -216,6 +257,8 @@ class _Client:
         name = f"rig-{self._random.choice('abcd')}"
         path, expected = self._kind.path("default", name), self._state().get(name)
         query = {"resourceVersion": self._random.choice(versions)}
+        if self._random.random() < 0.15:
+            await self._request("GET", path, {"resourceVersion": self._revision + 100}, status=504)
         found = await self._request("GET", path, query, status=200 if expected else 404)
         self._rig.require(not expected or found == expected, "a get returns another object than the last write")
 
@@ -244,21 +287,30 @@ class _Client:
             self._rig.require([*map(_version, items)] == [*map(_version, expected)], "a page has the wrong objects")
             left = len(rest) - len(expected)
             self._rig.require(meta.get("continue") or not left, "a list ends early")
+            self._rig.require(left or selectors or not meta.get("continue"), "a complete list has another page")
             self._rig.require(meta.get("remainingItemCount", 0) == (0 if selectors else left), "a count is wrong")
             if not meta.get("continue"):
                 return
             query, seen = {"continue": meta["continue"]}, seen + len(items)
             await self._write()
+            if not self._store.watches_stalled and random.random() < 0.15:
+                await trio.sleep(_SETTLE_S)
+                await self._compact()
+
+    async def _compact(self) -> None:
+        if self._store.machine.store.compact_revision < self._revision:
+            await self._store.compact(self._revision)
 
     # ---- watches
 
-    async def _start_watch(self) -> None:
+    async def _start_watch(self, *, is_ahead: bool = False) -> None:
+        """`is_ahead`: ask for the initial events of a revision that the cache has not reached."""
         random, now = self._random, self._revision
-        version = random.choice(["", "0", str(now), *[str(self._old_revision())] * 4])
+        version = str(now) if is_ahead else random.choice(["", "0", str(now), *[str(self._old_revision())] * 4])
         query = self._selectors() | {"resourceVersion": version, "timeoutSeconds": str(random.randint(1, 2))}
-        if random.random() < 0.6:
+        if is_ahead or random.random() < 0.6:
             query["allowWatchBookmarks"] = "true"
-            if random.random() < 0.3:
+            if is_ahead or random.random() < 0.3:
                 query |= {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
         if version in ("", "0") or "sendInitialEvents" in query:
             expected = _events(query, [(_version(obj), None, obj) for obj in self._state().values()])
@@ -303,22 +355,27 @@ class _Client:
 
     # ---- faults of the store
 
-    async def _lag(self, *, loses_history: bool = False) -> None:
+    async def _lag(self) -> None:
         """The cache falls behind. Then its watch breaks, and the store may have compacted what it missed."""
         store, count = self._store, self._random.randint(1, 3 * _LOG_SIZE) if self._random.random() < 0.3 else 3
         store.watches_stalled, begun = True, len(self._history)
+        store.read_delay_s = 0.05  # a later list must not share this read of the revision
+        self._nursery.start_soon(self._request, "GET", self._kind.path("kube-public"), {})
+        await trio.sleep(_SETTLE_S)
+        store.read_delay_s = 0.0
         for _ in range(count):
             await self._write()
+        await self._list(("current", "current", "exact"))
         await self._get(("",))
-        await self._list(("current", "exact"))
-        loses_history |= self._random.random() < 0.25
-        if loses_history and store.machine.store.compact_revision < self._revision:
-            await store.compact(self._revision)
+        if self._random.random() < 0.25:
+            await self._compact()
         is_lost = store.machine.store.compact_revision > (self._history[begun - 1][0] if begun else 0)
         if is_lost:
             self._relisted = self._revision + 1
         for watch in self._watches:
             watch.may_expire |= is_lost or len(self._history) - begun >= _LOG_SIZE
+        await self._start_watch(is_ahead=True)
+        await trio.sleep(_SETTLE_S)
         store.watches_stalled = False
         store.drop_watches()
         await trio.sleep(0.25)
@@ -329,7 +386,7 @@ class _Client:
         self._store.unavailable = True
         await self._request("POST", path, {}, body, 503)
         await self._request("GET", path, {}, status=503)
-        await self._get(("0",))
+        await self._request("GET", path, {"resourceVersion": 0})
         self._store.unavailable = False
         if self._kind is CONFIG_MAP:
             self._store.lose_next_response = True

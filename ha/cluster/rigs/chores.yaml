@@ -1,4 +1,5 @@
 # Chores that hold only without faults, or only for our components. See ha/cluster/workloads/chores.yaml.
+# A last entry `events` has the number of Events by reason, as a pattern. It shows work that was done twice.
 parts:
   - &containers [{name: pause, image: "pause:3.10"}]
   - &spec {containers: *containers}
@@ -41,6 +42,7 @@ chores:
         PersistentVolume/spare: {spec: {claimRef: {name: a, uid: null}}, status: {phase: Available}}
     - delete: {PersistentVolumeClaim/a: Background}
       expect: {PersistentVolume/large: {status: {phase: Failed}}}
+    - events: {FailedBinding: "*", VolumeMismatch: "*", ClaimLost: "*", ClaimMisbound: "*", VolumeFailedDelete: "*"}
 
   dynamic-volumes:
     - write:
@@ -59,6 +61,7 @@ chores:
       expect: {PersistentVolumeClaim/a: *deleting}
     - delete: {Pod/a: Background}
       expect: {PersistentVolume/pvc-$PersistentVolumeClaim_a: null}
+    - events: {WaitForFirstConsumer: "*", ProvisioningFailed: "*", ExternalProvisioning: "*", ProvisioningSucceeded: 1}
 
   index-retries:
     - write: {Job/a: {spec: {<<: *once, completionMode: Indexed, completions: 1, backoffLimitPerIndex: 1, maxFailedIndexes: 0}}}
@@ -66,6 +69,7 @@ chores:
       expect: {Job/a: {status: {failed: 1, active: 1, failedIndexes: null}}, Pod: [{<<: *first, status: {phase: Failed}}, *pending]}
     - pods: {failed: {}}
       expect: {Job/a: {status: {failed: 2, conditions: {Failed: {reason: MaxFailedIndexesExceeded}}}}}
+    - events: {SuccessfulCreate: 2, MaxFailedIndexesExceeded: "*"}
 
   job-policies:
     - write:
@@ -85,11 +89,13 @@ chores:
       expect: {Pod: 2}
     - delete: {Job/c: Background, Job/a: Orphan}
       expect: {Pod: [{metadata: {finalizers: null, ownerReferences: null}}]}
+    - events: {SuccessfulCreate: 7, Completed: "*", Suspended: "*", Resumed: "*"}
 
   job-retries:
     - write: {Job/a: {spec: {<<: *once, backoffLimit: 1}}}
       pods: {failed: {}}
       expect: {Job/a: {status: {failed: 2, conditions: {Failed: *yes}}}, Pod: [&done {metadata: {finalizers: null}}, *done]}
+    - events: {SuccessfulCreate: 2, BackoffLimitExceeded: "*", Completed: null}
 
   cron-policies:
     - write:
@@ -103,6 +109,7 @@ chores:
       expect: {Job/old: null, Job: 1, CronJob/a: {status: {active: 1}}}
     - delete: {CronJob/a: Background}
       expect: {Job: null}
+    - events: {JobAlreadyActive: "*"}
 
   adoption:
     - write: {Deployment/a: {metadata: {annotations: {note: a}}, spec: *app}}
@@ -113,6 +120,7 @@ chores:
       expect: {ReplicaSet: [{metadata: {annotations: {note: b}, ownerReferences: [{name: b}]}}], Pod: 1}
     - write: {Deployment/b: {spec: {template: *v2, strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}}}}
       expect: {Pod: [*v2], Deployment/b: {status: {collisionCount: null, observedGeneration: 2}}}
+    - events: {SuccessfulCreate: 2, SuccessfulDelete: 1, ScalingReplicaSet: 3}
 
   stateful-scaling:
     - write:
@@ -130,6 +138,7 @@ chores:
     - {wait_s: 2, expect: {Pod: 2, PersistentVolumeClaim: 2}}
     - write: {StatefulSet/a: {spec: {replicas: 1}}}
       expect: {Pod: 1, PersistentVolumeClaim: [{metadata: {name: data-a-0}}]}
+    - events: {SuccessfulCreate: 2, SuccessfulDelete: 1, FailedCreate: null}
 
   services:
     - write:
@@ -181,6 +190,7 @@ chores:
     - {write: {ConfigMap/d: {}}, refused: 403}
     - write: {Secret/a: {metadata: {finalizers: null}}}
       expect: {Secret/a: null}
+    - events: {NotSupported: "*"}
 
   custom-owners:
     - write: {Role/a: {}, ConfigMap/owner: {}}
@@ -192,6 +202,46 @@ chores:
     - delete: {Role/a: Background, ConfigMap/owner: Background}
       wait_s: 9
       expect: {ConfigMap/a: null, Role/b: null, ConfigMap/b: *alive}
+
+  scaling:
+    - write: {ReplicaSet/a: {spec: {<<: *app, replicas: 4, minReadySeconds: 5}}, Pod/other: {metadata: {labels: {app: b}}, spec: *spec}}
+      expect: {Pod: 5, Pod/other: {metadata: {ownerReferences: null}}}
+    - write: {ReplicaSet/a: {spec: {replicas: 1}}}
+      pods: {ready: {}}
+      expect: {Pod: 2, ReplicaSet/a: {status: {replicas: 1}}}
+    - write: {ReplicaSet/a: {spec: {replicas: 2}}}
+      pods: {failed: {status: {phase: Running}}}
+      expect: {ReplicaSet/a: {status: {replicas: 2, readyReplicas: null}}, Pod: 4}
+    - events: {SuccessfulCreate: 6, SuccessfulDelete: 3}
+
+  daemons:
+    - write: {DaemonSet/a: {spec: {<<: *app, revisionHistoryLimit: 1, updateStrategy: {type: OnDelete}}}}
+      expect: {Pod: [*v1]}
+    - write: {DaemonSet/a: {spec: {template: *v2}}}
+      expect: {Pod: [*v1], ControllerRevision: 2}
+    - pods: {failed: *v1}
+      expect: {Pod: [*v2]}
+    - write: {DaemonSet/a: {spec: {template: *v1, updateStrategy: {type: RollingUpdate}}}}
+      expect: {Pod: [*v1], ControllerRevision: [{revision: 2}, {revision: 3}]}
+    - delete: {DaemonSet/a: Orphan}
+      expect: {DaemonSet: null}
+    - write: {DaemonSet/b: {spec: {<<: *app, template: {<<: *v1, spec: {<<: *spec, nodeSelector: {missing: label}}}}}}
+      expect: {Pod: null}
+    - events: {SuccessfulCreate: 3}
+
+  usage:
+    - write:
+        Pod/a: {spec: {<<: *spec, volumes: [{name: b, ephemeral: {volumeClaimTemplate: {<<: *v1, spec: {<<: *claim, storageClassName: none}}}}]}}
+        ResourceQuota/a: {spec: {hard: {pods: "5", count/jobs.batch: "5"}}}
+        Job/a: {spec: {<<: *once, suspend: true}}
+        CronJob/a: {spec: {schedule: 0 0 31 2 *, jobTemplate: {spec: *once}}}
+      wait_s: 6
+      expect: {ResourceQuota/a: {status: {used: {pods: "1", count/jobs.batch: "1"}}}, PersistentVolumeClaim: [*v1]}
+    - delete: {Job/a: Background}
+      expect: {ResourceQuota/a: {status: {used: {pods: "1", count/jobs.batch: "0"}}}}
+    - pods: {succeeded: {}}
+      expect: {ResourceQuota/a: {status: {used: {pods: "0"}}}}
+    - events: {InvalidSchedule: "*", ProvisioningFailed: "*"}
 
   nodes:  # Nodes have a grace period of 40 s, and one may lose its Pods every 10 s
     - write:
@@ -229,3 +279,4 @@ chores:
         Pod/nowhere: null
         Pod/b: "*"
     - {wait_s: 20, expect: {Pod/b: null}}
+    - events: {NodeNotReady: "*", TaintManagerEviction: "*"}

@@ -6,27 +6,31 @@ over only at the end, and must find nothing to do. The rig has no scheduler and 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any, NamedTuple
 
 import trio
 
 from ha.cluster.rigs.api import API_SERVER, api_server
 from ha.cluster.rigs.base import Network, Rig
 from ha.cluster.rigs.store import FakeEtcd
-from ha.cluster.workloads.chore_steps import NAMESPACE_PREFIX, chores
+from ha.cluster.workloads.chore_steps import NAMESPACE_PREFIX, chores, matches
 from ha.cluster.workloads.chores import Chore
 from ha.concurrency import background, gather
 from ha.controlplane import apiserver, controller_manager
 from ha.etcd.api import RangeRequest, RangeResult
-from ha.kube.client import KubeClient
+from ha.kube.client import KubeClient, Watch, WatchEvent
 from ha.kube.events import EventRecorder
-from ha.kube.kinds import NODE, Object
+from ha.kube.kinds import NODE, Kind, Object
 from ha.kube.meta import timestamp
 from ha.kube.volumes import PROVISIONER
+from ha.world import Random
 
 _NEED_KUBELET = ("volumes", "endpoints")
-_STEP_S = 3.0
+_STEP_S, _LAG_MAX_S = 3.0, 0.004
 _RECHECK_S = 10.0
 """The controller of tokens does not watch ServiceAccounts, but polls."""
 _CONFIG = controller_manager.Config(
@@ -38,6 +42,40 @@ _CONFIG = controller_manager.Config(
 )
 
 
+class _LaggingClient(KubeClient):
+    """Its watches lag behind its requests, each by another time."""
+
+    random: Random
+
+    @asynccontextmanager
+    async def watch(self, *arguments: Any, **options: Any) -> AsyncIterator[Any]:  # noqa: ANN401  (passed on)
+        lag_s = self.random.uniform(0.0, _LAG_MAX_S)
+        async with super().watch(*arguments, **options) as events:
+            yield _LateEvents(events, lag_s)
+
+
+class _LateEvents(NamedTuple):
+    events: Watch
+    lag_s: float
+
+    def __aiter__(self) -> _LateEvents:
+        return self
+
+    async def __anext__(self) -> WatchEvent:
+        event = await anext(self.events)
+        await trio.sleep(self.lag_s)
+        return event
+
+
+class _Events(EventRecorder):
+    """Counts Events by namespace and reason, and sends none."""
+
+    counts: Counter[tuple[str, str]]
+
+    def record(self, kind: Kind, obj: Object, reason: str, message: str, **_: object) -> None:  # noqa: ARG002
+        self.counts[obj["metadata"].get("namespace", ""), reason] += 1
+
+
 async def run_controllers(rig: Rig) -> None:
     net, store = Network(), FakeEtcd()
     host, client = rig.host("controllers", net), KubeClient(net, API_SERVER, user_agent="rig", timeout_s=10.0)
@@ -45,18 +83,24 @@ async def run_controllers(rig: Rig) -> None:
     last = {"nodes": own["nodes"]}  # other chores count the nodes
     first = {name: steps for name, steps in (chores() | own).items() if name not in (*_NEED_KUBELET, *last)}
 
+    lagging, events = _LaggingClient(net, API_SERVER, user_agent="rig", timeout_s=10.0), _Events(client, "", host=host)
+    lagging.random, events.counts = rig.random, Counter()
+
     async def lead() -> None:
-        manager = controller_manager.make_manager(client, EventRecorder(client, "rig", host=host), _CONFIG, host=host)
+        manager = controller_manager.make_manager(lagging, events, _CONFIG, host=host)
         async with background(manager.run):
             await manager.lead()
 
     async def finish(name: str, steps: list[Object]) -> None:
         variables = {"node": "a", "nodes": 1, "provisioner": PROVISIONER, "now": timestamp(host.wall_clock())}
-        prompt = [{**step, "resync_s": _RECHECK_S * (name == "token")} for step in steps]
+        prompt = [{**step, "resync_s": _RECHECK_S * (name == "token")} for step in steps if "events" not in step]
         chore = Chore(client, name, prompt, {"namespace": NAMESPACE_PREFIX + name, **variables})
         await chore.advance(trio.Event(), _STEP_S)
         end = chore.end(trio.current_time())
         rig.require(end.outcome == "done", f"{name} stops at step {end.step}: {end.problem}")
+        for reason, expected in steps[-1].get("events", {}).items():
+            count = events.counts[NAMESPACE_PREFIX + name, reason] + events.counts["", reason]
+            rig.require(matches(expected, count), f"{name} has {count} Events {reason}, expected {expected}")
 
     async def finish_all(scripts: Mapping[str, list[Object]]) -> None:
         await gather(lambda name: finish(name, scripts[name]), scripts)
