@@ -266,7 +266,7 @@ class _Client:
         """List in pages, with writes between them."""
         random, path, mode = self._random, self._kind.path("default"), self._random.choice(modes)
         selectors, limit = self._selectors() if random.random() < 0.5 else {}, random.randrange(4)
-        wanted = {"current": "", "any": 0, "future": self._revision + 100}.get(mode, self._old_revision())
+        wanted = str({"current": "", "any": 0, "future": self._revision + 100}.get(mode, self._old_revision()))
         query = {"resourceVersion": wanted, "resourceVersionMatch": "Exact" if mode == "exact" else ""}
         revision, seen = int(wanted) if mode == "exact" else self._revision, 0
         if mode == "recent":
