@@ -14,19 +14,29 @@ import trio
 from ha.controlplane.apiserver import cache
 from ha.controlplane.apiserver.strategy import Strategy
 from ha.controlplane.apiserver.watching import Watcher
-from ha.etcd import watch
+from ha.etcd import machine, watch, watch_stream
 from ha.kube import informer
 from ha.kube.kinds import CONFIG_MAP
-from ha.raft import replication, snapshots
+from ha.raft import replica, replication, snapshots, transport
 from ha.raft.waiting import Timeouts
 from ha.world.sim.escape import patched
 
 _BOOKMARK_S = 0.2
 _TIMEOUT_SHARE = 0.15
 """The factor for etcd's request timeout. It makes etcd time out before its clients do."""
+_STORE_ALONE = [
+    (snapshots, "PIECE_BYTES", 256),
+    (machine, "_PART_BYTES", 256),
+    (replication, "WINDOW_BYTES", 1024),
+    (replica, "FORWARD_BYTES", 128),
+    (replica, "MAX_INBOX", 2),
+    (transport, "DIRECT_BYTES", 256),
+    (watch_stream, "FRAGMENT_BYTES", 64),
+]
+"""The objects of a control plane are large enough to make these limits slow."""
 
 
-def small_buffers() -> AbstractContextManager[None]:
+def small_buffers(*, is_store_alone: bool = False) -> AbstractContextManager[None]:
     init_cache, init_timeouts, bookmark_s = cache.ResourceCache.__init__, Timeouts.__init__, Watcher._next_bookmark_s
 
     def init_small_cache(self: cache.ResourceCache, strategy: Strategy, *, log_size: int) -> None:
@@ -38,6 +48,7 @@ def small_buffers() -> AbstractContextManager[None]:
 
     return patched(
         [
+            *(_STORE_ALONE if is_store_alone else []),
             (watch, "BUFFERED_EVENTS_MAX", 1),
             (watch, "CATCH_UP_EVENTS", 12),
             (replication, "BATCH_BYTES", 512),

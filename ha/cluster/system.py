@@ -57,7 +57,9 @@ class _Kubernetes:
                 findings.violations += run_rigs(scenario.seed or 0)
         with (
             planted(scenario.mutant),
-            small_buffers() if "small-buffers" in internals else nullcontext(),
+            small_buffers(is_store_alone=scenario.topology.store_alone)
+            if "small-buffers" in internals
+            else nullcontext(),
             hiccups(random) if "hiccups" in internals else nullcontext(),
             monitored(findings) if has_monitors(scenario) else nullcontext(),
         ):

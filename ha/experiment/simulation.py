@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
+from math import inf
 from pathlib import Path
 from time import monotonic  # noqa: TID251  (the result contains the real duration)
 
@@ -21,6 +22,8 @@ from ha.system import NotReadyError, System
 from ha.workload import NotSetUpError
 from ha.world.log_format import log_line
 from ha.world.sim import SimWorld, StuckError, Trace, open_world, simulate
+
+_READS_PER_NODE_S = 50_000
 
 
 class HungError(Exception):
@@ -89,7 +92,7 @@ def run_scenario(
 
     try:
         with unwrapped_errors(), system.instrument(scenario, steering.findings, lambda: worlds[0].random("hiccups")):
-            run = simulate(main, seed=seed)
+            run = simulate(main, seed=seed, reads_per_s_max=_reads_per_s_max(scenario))
     except StuckError as error:
         raise HungError(f"a component never waits: {error}") from error
     trace = worlds[0].trace
@@ -99,6 +102,11 @@ def run_scenario(
     wall_s = round(monotonic() - begun, 3)
     result = msgspec.structs.replace(run.result, trace_digest=trace.digest(), wall_s=wall_s)
     return msgspec.structs.replace(run, result=result), trace
+
+
+def _reads_per_s_max(scenario: Scenario) -> float:
+    """Bound the work in a case of a search, whose load is light. A livelock then ends it within seconds."""
+    return _READS_PER_NODE_S * max(3, len(scenario.topology.node_roles)) if scenario.branches else inf
 
 
 def _never_up(

@@ -19,17 +19,19 @@ from ha.spec.vocabulary import StepName
 from ha.world import Random
 
 MEMBERS_MIN = 3
+PROCEDURES_ALONE = 7
+"""The number of procedures for etcd alone."""
 _PAUSE = [(3, 0.0), (2, 0.3), (2, 1.0), (1, 3.0)]
 """Before each step, in units. It is added to the `after_s` of a procedure, which is in units too."""
 _BUMP = 1_000_000
 _QUOTA_BYTES = 1 << 20
 
 
-def with_repair(random: Random, base: Scenario, start_s: float) -> Scenario:
-    """Add a procedure that begins after `start_s`."""
+def with_repair(random: Random, base: Scenario, start_s: float, *, procedure: int | None = None) -> Scenario:
+    """Add a procedure that begins after `start_s`. By default the seed selects it."""
     assert base.seed is not None, "a base scenario has a seed"
     procedures = _Procedures(random, base).table()
-    steps = procedures[base.seed % len(procedures)]()
+    steps = procedures[(base.seed if procedure is None else procedure) % len(procedures)]()
     unit, topology, workloads = unit_s(base.topology), base.topology, base.experiment.workloads
     steps = [replace(step, after_s=round(unit * (step.after_s + pick(random, _PAUSE)), 6)) for step in steps]
     steps[0] = replace(steps[0], at_s=round(start_s + unit * random.uniform(0.01, 2), 6))

@@ -28,6 +28,7 @@ from ha.cluster.monitors import RareState, Sighting
 from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import BranchingSimulator
 from ha.fuzz import trial
+from ha.fuzz.drills import draw_drills
 from ha.fuzz.features import State
 from ha.fuzz.paths import Path
 from ha.fuzz.schedules import Schedules
@@ -81,6 +82,8 @@ class _Tree:
         self._branch(root, _BUDGET if root.path.base_scenario.topology.store_alone else _BUDGET_WITH_API)
         if len(root.path.steps) == 1 and (lost := self._schedules.lose_pods(root.path)):
             self._heal(lost)
+        for drill in draw_drills(self._root):
+            self._heal(drill)
 
     @property
     def _is_over(self) -> bool:

@@ -12,7 +12,7 @@ from ha.experiment.simulation import run_scenario
 from ha.experiment.steering import Pause
 from ha.fuzz.paths import Path
 from ha.fuzz.tasks import CaseResult
-from ha.history import StepEvent
+from ha.history import FaultEvent, StepEvent
 from ha.history.result import Run
 from ha.spec import Checker
 
@@ -52,7 +52,8 @@ def heal(simulator: BranchingSimulator | None, path: Path) -> CaseResult:
 
 def _judged(run: Run) -> CaseResult:
     result = run.result
-    is_refused = any(isinstance(event, StepEvent) and event.outcome == "failed" for event in run.events)
+    has_failed_step = any(isinstance(event, StepEvent) and event.outcome == "failed" for event in run.events)
+    is_refused = has_failed_step and any(isinstance(event, FaultEvent) for event in run.events)
     kinds = _worst_first(kind for kind in result.convicted_by if not (is_refused and kind in _NEED_WHOLE_REPAIR))
     return CaseResult(
         verdict="inconclusive" if is_refused and not kinds else result.verdict,

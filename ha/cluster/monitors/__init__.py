@@ -21,8 +21,10 @@ from ha.cluster.monitors.failover import BalancerMonitor, TakeoverMonitor
 from ha.cluster.monitors.ledger import Ledger
 from ha.cluster.monitors.nodes import NodeMonitor
 from ha.cluster.monitors.raft import QuorumMonitor, RaftMonitor
+from ha.cluster.monitors.requests import LeaseMonitor, RequestMonitor
 from ha.cluster.monitors.scheduler import SchedulerMonitor
 from ha.cluster.monitors.store import OutcomeMonitor, StoreMonitor
+from ha.cluster.monitors.watches import WatchMonitor
 from ha.system import Findings, Sighting
 from ha.world.sim.escape import patched
 
@@ -32,6 +34,9 @@ _MONITORS = (
     RaftMonitor,
     QuorumMonitor,
     StoreMonitor,
+    RequestMonitor,
+    LeaseMonitor,
+    WatchMonitor,
     BackupMonitor,
     OutcomeMonitor,
     ApiMonitor,

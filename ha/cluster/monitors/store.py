@@ -9,11 +9,11 @@ from math import inf
 from typing import TypeAlias, cast
 
 import trio
-from msgspec.structs import replace
 
 from ha.cluster.monitors.backups import machine_state
 from ha.cluster.monitors.base import Call, Monitor, Patch, T, after, around, before
 from ha.cluster.monitors.ledger import Ledger
+from ha.cluster.monitors.store_model import bounds, page_of
 from ha.controlplane.apiserver import store as api_store
 from ha.controlplane.apiserver.registry import Registry
 from ha.etcd.api import (
@@ -42,13 +42,6 @@ from ha.raft.state import ReplicatedState
 from ha.system import Findings
 from ha.world.sim import current_node
 
-_SORT_FIELDS = {
-    "KEY": "key",
-    "VERSION": "version",
-    "CREATE": "create_revision",
-    "MOD": "mod_revision",
-    "VALUE": "value",
-}
 _Writes: TypeAlias = tuple[tuple[bytes, bytes | None], ...]
 """The keys and values of a transaction. None: it deletes the key."""
 
@@ -242,17 +235,8 @@ def _writes(ops: Sequence[Op | None]) -> _Writes:
 
 
 def _expected_range(ledger: Ledger, request: RangeRequest, revision: int) -> RangeResult:
-    end = b"\xff" if request.range_end == b"\0" else request.range_end or request.key + b"\0"
-    found = ledger.range(request.key, end, request.revision if request.revision > 0 else revision)
-    kvs = [
-        kv
-        for kv in ([] if request.count_only else found)
-        if request.min_mod_revision <= kv.mod_revision <= (request.max_mod_revision or inf)
-        and request.min_create_revision <= kv.create_revision <= (request.max_create_revision or inf)
-    ]
-    kvs.sort(key=lambda kv: getattr(kv, _SORT_FIELDS[request.sort_target]), reverse=request.sort_order == "DESCEND")
-    page = [replace(kv, value=b"") if request.keys_only else kv for kv in kvs[: request.limit or None]]
-    return RangeResult(page, len(page) < len(kvs), len(found), revision)
+    at = request.revision if request.revision > 0 else revision
+    return page_of(ledger.range(*bounds(request.key, request.range_end), at), request, revision)
 
 
 def _machine(state: ReplicatedState) -> EtcdMachine:

@@ -16,12 +16,13 @@ import trio
 from msgspec.structs import replace
 
 from ha.cluster.workloads.context import ClusterContext
+from ha.cluster.workloads.rare_requests import RareRequests
 from ha.concurrency import background
 from ha.etcd.api import DeleteRangeRequest, RangeRequest, SortOrder, SortTarget
 from ha.etcd.client import EtcdClient
 from ha.etcd.errors import EtcdError
 from ha.history import Operation
-from ha.http import HttpError
+from ha.http import Client, HttpError
 from ha.kube.client import KubeClient
 from ha.kube.errors import ApiError
 from ha.kube.informer import Informer
@@ -42,7 +43,14 @@ class Query(Driver):
         net, timeout_s = context.host.net, context.timeout_s
         store = self._store = EtcdClient(net, list(context.members.values()), timeout_s=timeout_s)
         self._api = context.kube_client() if context.server else None
-        self._queries = _ApiQueries(context, self._api, store) if self._api else _StoreQueries(context, store)
+        self._members = [Client(net, address) for address in context.members.values()]
+        self._queries: _ApiQueries | _StoreQueries | RareRequests
+        if self._api:
+            self._queries = _ApiQueries(context, self._api, store)
+        elif len(context.workloads) > 1:
+            self._queries = _StoreQueries(context, store)
+        else:
+            self._queries = RareRequests(context.host.random, self._members, timeout_s)
 
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
         async def send() -> None:
@@ -55,6 +63,8 @@ class Query(Driver):
 
     async def read_back(self) -> Sequence[Operation]:
         await self._store.aclose()
+        for member in self._members:
+            await member.aclose()
         if self._api:
             await self._api.aclose()
         return []

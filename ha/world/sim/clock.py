@@ -39,14 +39,17 @@ class _Subclassable:
 class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see above
     """Starts at zero, and advances only when no task can run."""
 
-    def __init__(self) -> None:
+    def __init__(self, reads_per_s_max: float = inf) -> None:
+        """`reads_per_s_max`: a simulation that reads the clock more often within one second is stuck."""
+        self._reads_per_s_max, self._reads_max = reads_per_s_max, min(reads_per_s_max, _STUCK_AFTER)
+        self._counted_since = 0.0
         self.now = 0.0
         """As `current_time`, but cheaper, because it does not detect a stuck task."""
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._order = count()
         self._processed = 0
         self._reads = 0
-        """Reads of the clock since time last advanced."""
+        """Reads of the clock since `_counted_since`."""
         self.stuck: str | None = None
         """Why the simulation cannot continue."""
         super().__init__(autojump_threshold=0)
@@ -54,9 +57,15 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
     def current_time(self) -> float:
         """Seconds since the simulation began."""
         self._reads += 1
-        if self._reads > _STUCK_AFTER:
-            self._abort_run()
+        if self._reads > self._reads_max:
+            self._check_progress()
         return self.now
+
+    def _check_progress(self) -> None:
+        if self.now > self._counted_since + self._reads / self._reads_per_s_max:
+            self._counted_since, self._reads = self.now, 0
+        else:
+            self._abort_run()
 
     def deadline_to_sleep_time(self, deadline: float) -> float:
         """How long trio may wait for I/O. Any positive value works, since the clock jumps."""
@@ -81,8 +90,8 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
         deadline = runner.deadlines.next_deadline()
         while events and events[0][0] <= deadline:
             at, order, event = heappop(events)
-            if at > self.now:
-                self.now, self._reads = at, 0
+            if at > self.now:  # noqa: PLR1730  (faster than a call)
+                self.now = at
             event()
             if order >= 0:
                 self._processed += 1
@@ -92,7 +101,7 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
                 return
             deadline = runner.deadlines.next_deadline()
         if self.now < deadline < inf:
-            self.now, self._reads = deadline, 0
+            self.now = deadline
             runner.deadlines.expire(deadline)  # as trio would in its next pass
 
     def _abort_run(self) -> None:
@@ -105,7 +114,7 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
             runnable = ", ".join(sorted({task.name for task in runner.runq})[:3])
             self.stuck = f"virtual time has stood still at {self.now} s" + (f", with {runnable}" if runnable else "")
             runner.deliver_ki()
-        elif self._reads > 2 * _STUCK_AFTER:
+        elif self._reads > 2 * self._reads_max:
             raise StuckError(self.stuck)
 
 

@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
+from math import inf
 from operator import attrgetter
 from random import Random
 from typing import Any, TypeVar
@@ -46,13 +47,13 @@ def current_node() -> str | None:
     return None if process is None or process.is_killed else str(process.host.node)
 
 
-def simulate(main: Callable[[], Awaitable[T]], *, seed: int) -> T:
+def simulate(main: Callable[[], Awaitable[T]], *, seed: int, reads_per_s_max: float = inf) -> T:
     """Run `main` in virtual time, deterministically.
 
     Raises EscapeError when a component used the real clock, threads or unseeded randomness, StuckError when a task
-    never blocks, and whatever `main` raises.
+    never blocks, and whatever `main` raises. `reads_per_s_max`: see `SimClock`.
     """
-    virtual = SimClock()
+    virtual = SimClock(reads_per_s_max)
     watch = watched(lambda: PROCESS.get() is not None)
     with (
         tracked(),
