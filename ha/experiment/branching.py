@@ -29,6 +29,7 @@ from ha.spec import Scenario
 from ha.system import System
 from ha.world.real.lifeline import die_with_parent
 from ha.world.sim import fork
+from ha.world.sim.watchdog import watch_steps
 
 PROCESSES_MAX = 12
 """The maximum length of a chain. When the chain is full, a new process replaces the last one."""
@@ -162,6 +163,7 @@ def _simulate(
                 if pid == 0:
                     die_with_parent(waiting)
                     signal.setitimer(signal.ITIMER_PROF, limit_s)
+                    watch_steps()
                     return course
                 if os.waitpid(pid, 0)[1] != 0:
                     os._exit(1)
@@ -171,6 +173,7 @@ def _simulate(
 
     try:
         die_with_parent(parent)
+        watch_steps()
         gc.freeze()  # garbage collection would otherwise copy the pages that forks share
         try:
             connection.send(run_scenario(system, scenario, seed=seed, on_pause=wait_course)[0])

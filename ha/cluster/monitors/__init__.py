@@ -21,6 +21,7 @@ from ha.cluster.monitors.failover import BalancerMonitor, TakeoverMonitor
 from ha.cluster.monitors.ledger import Ledger
 from ha.cluster.monitors.nodes import NodeMonitor
 from ha.cluster.monitors.raft import QuorumMonitor, RaftMonitor
+from ha.cluster.monitors.raft_causes import CalmMonitor, CauseMonitor
 from ha.cluster.monitors.requests import LeaseMonitor, RequestMonitor
 from ha.cluster.monitors.scheduler import SchedulerMonitor
 from ha.cluster.monitors.store import OutcomeMonitor, StoreMonitor
@@ -33,6 +34,8 @@ __all__ = ["Findings", "RareState", "Sighting", "monitored"]
 _MONITORS = (
     RaftMonitor,
     QuorumMonitor,
+    CauseMonitor,
+    CalmMonitor,
     StoreMonitor,
     RequestMonitor,
     LeaseMonitor,

@@ -28,6 +28,10 @@ from ha.world.sim import current_node
 from ha.world.sim.disk import SimFile
 
 _ReadIndexes: TypeAlias = list[tuple[object, int | None]]
+_DURABLE = (
+    *("entries", "term", "vote", "commit_index", "incarnation"),
+    *("disk_id", "is_newcomer", "founders", "origin", "first_disks"),
+)
 
 
 class RaftMonitor(Monitor):
@@ -186,7 +190,7 @@ class RaftMonitor(Monitor):
                     recovered._replay(record)
         except JournalCorruptError as error:
             self._report(f"{node} wrote a journal that it could not recover: {error}")
-        for part in ("entries", "term", "vote", "incarnation", "is_newcomer", "origin", "first_disks"):
+        for part in _DURABLE:
             if getattr(recovered, part) != getattr(journal, part):
                 self._report(f"the journal of {node} differs between memory and disk: {part}")
 

@@ -48,7 +48,7 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._order = count()
         self._processed = 0
-        self._reads = 0
+        self.reads = 0
         """Reads of the clock since `_counted_since`."""
         self.stuck: str | None = None
         """Why the simulation cannot continue."""
@@ -56,14 +56,14 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
 
     def current_time(self) -> float:
         """Seconds since the simulation began."""
-        self._reads += 1
-        if self._reads > self._reads_max:
+        self.reads += 1
+        if self.reads > self._reads_max:
             self._check_progress()
         return self.now
 
     def _check_progress(self) -> None:
-        if self.now > self._counted_since + self._reads / self._reads_per_s_max:
-            self._counted_since, self._reads = self.now, 0
+        if self.now > self._counted_since + self.reads / self._reads_per_s_max:
+            self._counted_since, self.reads = self.now, 0
         else:
             self._abort_run()
 
@@ -114,7 +114,7 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
             runnable = ", ".join(sorted({task.name for task in runner.runq})[:3])
             self.stuck = f"virtual time has stood still at {self.now} s" + (f", with {runnable}" if runnable else "")
             runner.deliver_ki()
-        elif self._reads > 2 * self._reads_max:
+        elif self.reads > 2 * self._reads_max:
             raise StuckError(self.stuck)
 
 
