@@ -23,7 +23,8 @@ from ha.workload import NotSetUpError
 from ha.world.log_format import log_line
 from ha.world.sim import SimWorld, StuckError, Trace, open_world, simulate
 
-_READS_PER_NODE_S = 50_000
+_READS_PER_NODE_S = 40_000
+"""Reads of the clock per node and virtual second. Healthy cases stay below a fifth of this."""
 
 
 class HungError(Exception):

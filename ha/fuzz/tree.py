@@ -37,7 +37,7 @@ from ha.fuzz.tasks import CaseResult, Finding, StepRecord, TreeResult
 from ha.history import FaultEvent
 from ha.world import Random
 
-_BUDGET, _BUDGET_WITH_API = 10, 5
+_BUDGET, _BUDGET_WITH_REPAIR, _BUDGET_WITH_API = 10, 8, 5
 _SHARE_OF_RARE, _SHARE_OF_NEW = 0.8, 0.6
 _OVERLAP = 0.4
 """The probability that a step adds faults before the cluster has recovered from earlier ones."""
@@ -79,7 +79,9 @@ class _Tree:
         if any(workload.type == "chores" for workload in root.path.base_scenario.experiment.workloads):
             self._heal(self._schedules.disturb(self._schedules.interrupt_controllers(root.path)))
             return
-        self._branch(root, _BUDGET if root.path.base_scenario.topology.store_alone else _BUDGET_WITH_API)
+        base = root.path.base_scenario
+        budget = _BUDGET_WITH_REPAIR if base.experiment.steps else _BUDGET
+        self._branch(root, budget if base.topology.store_alone else _BUDGET_WITH_API)
         if len(root.path.steps) == 1 and (lost := self._schedules.lose_pods(root.path)):
             self._heal(lost)
         for drill in draw_drills(self._root):
