@@ -30,10 +30,13 @@ class WatchMonitor(LedgerMonitor):
         if stream._more_requests:  # only gRPC, which no simulated client uses
             return await call()
         model = _StreamModel(self._ledger, stream)
+        must_refuse = stream._require_leader and not stream._service._replica.knows_leader
 
         async def checked(result: WatchResult) -> None:
             if (node := current_node()) is not None and (problem := next(model.problems(result), None)):
                 self._report(f"a watch stream of {node} {problem}")
+            if must_refuse:
+                self._report(f"{node} serves a watch stream that requires a leader, but knows none")
             await send(result)
 
         try:
