@@ -5,7 +5,7 @@ fills a private cache of bytecode. The processor time is that of a command with 
 is the highest sampled sum of their proportional set sizes.
 
 A search covers whole cycles of seeds, because the seeds of a cycle differ widely in cost. A case counts if it was
-healed and its verdict is not inconclusive. A command that does not pass ends the benchmark: it did other work.
+healed and its verdict is not inconclusive. A failed command ends the benchmark, because it stopped early.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _HA = ("-m", "ha.cli.main")
 _RUN, _SEARCH = "run", "search"
 _MEMORY_EVERY_S = 0.2
 _PACKAGES = 12
-"""The number that the profile shows."""
+"""The number of packages that the profile lists."""
 
 
 class _Usage(msgspec.Struct, frozen=True):

@@ -7,8 +7,7 @@ view                     queries the running components, for example for the cur
 observer, pod_runs       watch a cluster from outside and record every change as an event
 workloads                the clients
 final, invariants        the inspection after recovery, and the checkers
-monitors, hiccups, small_buffers   the `internals` of a simulation
-rigs                               another one: single components with scripted neighbours
+monitors, hiccups, small_buffers, rigs   the `internals` of a simulation
 keep, cluster_state      what ``ha up`` adds for Kubernetes
 kubeconfig, prometheus   the configuration files for kubectl and Prometheus
 """

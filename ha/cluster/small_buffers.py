@@ -33,7 +33,7 @@ _STORE_ALONE = [
     (transport, "DIRECT_BYTES", 256),
     (watch_stream, "FRAGMENT_BYTES", 64),
 ]
-"""The objects of a control plane are large enough to make these limits slow."""
+"""Limits for etcd alone. With the large objects of a control plane, they would slow the simulation."""
 
 
 def small_buffers(*, is_store_alone: bool = False) -> AbstractContextManager[None]:

@@ -95,7 +95,8 @@ def describe_type(type_: inspect.Type) -> str:
     if isinstance(plain, inspect.StrType):
         if not plain.pattern:
             return "non-empty text" if plain.min_length else "text"
-        return f"lower-case letters, digits and inner hyphens, at most {plain.max_length} characters"
+        name = f"lower-case letters, digits and inner hyphens, at most {plain.max_length} characters"
+        return name if plain.max_length else f"text that matches `{plain.pattern}`"
     if isinstance(plain, inspect.LiteralType):
         return "one of " + ", ".join(str(value) for value in plain.values)
     return "true or false" if isinstance(plain, inspect.BoolType) else _describe_container(plain)

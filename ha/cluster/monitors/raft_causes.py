@@ -69,7 +69,7 @@ class _Seen:
 
 
 class CauseMonitor(Monitor):
-    """Checks the response to each message (Raft paper, figure 2), the timers, and the work that a turn leaves."""
+    """Checks the response to each message (Raft paper, figure 2), the timers, and that a turn leaves no due work."""
 
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)
@@ -224,7 +224,7 @@ def _leftovers(replica: Replica, core: RaftCore) -> Iterator[str]:
 
 
 class CalmMonitor(Monitor):
-    """Under load and before the first fault or repair, requests are prompt, and connections and leaders stay."""
+    """Under load and before any fault or repair, requests are fast, no connection breaks and no role changes."""
 
     def __init__(self, findings: Findings, ledger: Ledger) -> None:
         super().__init__(findings, ledger)

@@ -1,4 +1,7 @@
-"""What etcd's API reference promises for one request, computed from the ledger. It shares no code with the store."""
+"""A model of etcd's API reference: computes the result of one request from the ledger.
+
+It shares no logic with the store, but reads the member's revisions and leases.
+"""
 
 from __future__ import annotations
 

@@ -64,7 +64,7 @@ class _Watch:
 
 
 class _StreamModel:
-    """What the client of one stream knows."""
+    """The state of one stream, as its client sees it."""
 
     def __init__(self, ledger: Ledger, stream: WatchStream) -> None:
         self._ledger, self._progress_s, self._requests = ledger, stream._progress_s, deque(stream._requests)

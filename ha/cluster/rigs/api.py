@@ -59,7 +59,7 @@ async def run_api(rig: Rig) -> None:
         for kind in (CONFIG_MAP, POD, _WIDGET):
             await _Client(rig, http.Client(net, API_SERVER), store, kind).play()
         revision = store.machine.store.revision
-        await trio.sleep(3 * _COMPACTION_S + _SETTLE_S)  # a turn fails if the client has compacted further
+        await trio.sleep(3 * _COMPACTION_S + _SETTLE_S)  # a compaction fails if the client has compacted further
         rig.require(store.machine.store.compact_revision >= revision, "the API server does not compact the store")
 
 
@@ -113,7 +113,7 @@ class _Client:
         await self._check_expiry()
 
     async def _check_metrics(self) -> None:
-        """No watch is leaked."""
+        """Check that the metrics show no leaked watch."""
         lines = (await self._client.request("GET", "/metrics", timeout_s=1.0)).body.decode().splitlines()
         values = {line.split("{")[0].split()[0]: line.split()[-1] for line in lines if line}
         expected = {"apiserver_longrunning_requests": len(self._watches), "apiserver_watch_cache_following": 1}
@@ -198,7 +198,7 @@ class _Client:
     async def _request(
         self, method: str, path: str, query: Mapping[str, object], body: Object | None = None, status: int = 0
     ) -> Object:
-        """Send a request that must get a status. 0: any success."""
+        """Send a request, and require `status`. 0 accepts any success."""
         target = f"{path}?{urlencode({name: value for name, value in query.items() if value != ''})}"
         headers, method = {"content-type": _TYPES.get(method, "application/json")}, method.replace("APPLY", "PATCH")
         data = b"" if body is None else orjson.dumps(body)
@@ -219,7 +219,7 @@ class _Client:
             ["POST", "PUT", "PATCH", "PATCH", "PATCH", "DELETE"] if old else ["POST"] * 4 + ["PATCH"]
         )
         labels = {"rig": random.choice(["left", "right"]), "turn": random.choice("abc")}
-        body = (
+        body: Object = (
             self._new(name, labels)
             if method == "POST" or not old
             else {**old, "metadata": old["metadata"] | {"labels": labels}}
@@ -304,7 +304,7 @@ class _Client:
     # ---- watches
 
     async def _start_watch(self, *, is_ahead: bool = False) -> None:
-        """`is_ahead`: ask for the initial events of a revision that the cache has not reached."""
+        """`is_ahead`: request the initial events of a revision that the cache has not reached."""
         random, now = self._random, self._revision
         version = str(now) if is_ahead else random.choice(["", "0", str(now), *[str(self._old_revision())] * 4])
         query = self._selectors() | {"resourceVersion": version, "timeoutSeconds": str(random.randint(1, 2))}

@@ -1,4 +1,4 @@
-"""What `ha.balancer` documents, as seen by its clients and backends. The rig reports each event as it happens."""
+"""A model of `ha.balancer`, as its clients and backends see it. The rig reports each event as it happens."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Server:
     check_due_s: float
     state: State | None = None
     results: list[State] = field(default_factory=list)
-    """Since the last change of the state."""
+    """The results of its checks since its state last changed."""
     check_begun_s: float = -inf
     is_suspect: bool = False
     """Whether it has failed or closed a connection since the last check began."""
@@ -71,7 +71,7 @@ class BalancerModel:
         server.check_begun_s, server.check_due_s, server.is_suspect = trio.current_time(), inf, False
 
     def end_check(self, server: Server, result: State | None) -> None:
-        """None: the check proves nothing."""
+        """Record the result of a check. It is None if the load balancer's own node could not dial."""
         config, now_s = self._config, trio.current_time()
         is_awaited = config.upstream and server.state is None
         if is_awaited and result != "up":
@@ -161,7 +161,7 @@ class BalancerModel:
             self._check_soon(session.server)
 
     def close(self, session: Session) -> None:
-        """The load balancer has closed the connection of a client."""
+        """Check that the load balancer closed a client's connection with a cause, and on time."""
         self._rig.require(session.due_s < inf, "a connection is closed without a cause")
         self._rig.require_at(session.due_s, "a connection is closed")
         if not session.is_connected:
@@ -172,7 +172,7 @@ class BalancerModel:
     # ---- between events
 
     def audit(self, statistics: Statistics) -> None:
-        """Nothing is overdue, and the statistics are true."""
+        """Check that nothing is overdue, and that the statistics match the model."""
         require, now_s = self._rig.require, trio.current_time() - INSTANT_S
         require(all(one.due_s > now_s for one in self._sessions), "a connection is neither served nor closed")
         for server in self.servers:

@@ -1,4 +1,4 @@
-"""What all rigs share: where they report, and a network in which messages take no time."""
+"""The shared parts of all rigs: `Rig`, which records a violation, and a network without latency."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Rig:
         return host
 
     def check_logs(self) -> None:
-        """Servers log an unexpected exception and continue."""
+        """Report a logged traceback, because servers log an unexpected exception and continue."""
         for *_, message, fields in self._world.logs:
             for text in map(str, fields.values()):
                 if "Traceback (most recent call last)" in text:
@@ -64,7 +64,7 @@ class End(trio.abc.HalfCloseableStream):
         return bool(self._data) or self._has_eof
 
     def feed(self, data: bytes) -> None:
-        """Let data arrive at this end. Empty: the end of file."""
+        """Deliver data to this end. Empty data marks the end of file."""
         self._data += data
         self._has_eof |= not data
         self._arrival.unpark_all()

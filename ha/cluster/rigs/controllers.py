@@ -43,7 +43,7 @@ _CONFIG = controller_manager.Config(
 
 
 class _LaggingClient(KubeClient):
-    """Its watches lag behind its requests, each by another time."""
+    """A client whose watches each have a random delay."""
 
     random: Random
 

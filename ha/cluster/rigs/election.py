@@ -227,7 +227,7 @@ class _Candidate:
         return True
 
     async def _respond(self, request: _Request, status: int, body: Object) -> bool:
-        """Respond, fail or stay silent. Returns when the candidate knows which, and whether it got this response."""
+        """Send the response, send an error, or let the request time out. Return whether the response was sent."""
         draw = self._random.random() / self._failure_share
         if draw < 0.4:
             await trio.sleep(self._config.client_timeout_s)

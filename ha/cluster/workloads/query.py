@@ -1,7 +1,8 @@
 """Requests with the options that other workloads omit: pages, selectors, old revisions, sorting and preconditions.
 
 The workload records no operations and ignores errors. Only the monitors of a simulation check the responses. It uses
-the API if the cluster has one, and etcd otherwise, through the same clients as the components.
+the API if the cluster has one, and etcd otherwise, through the same clients as the components. As the only workload on
+etcd alone, it also writes (`RareRequests`).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Random requests from all of etcd's API, valid and invalid. Few keys, leases and revisions make them meet bounds."""
+"""Random requests from all of etcd's API, valid and invalid. They use few keys and leases, so they often collide."""
 
 from __future__ import annotations
 
