@@ -14,7 +14,9 @@ of that defragmentation, and the file has no free pages up to it.
 
 from __future__ import annotations
 
-from ha.etcd.api import LeaseGrantRequest, PutRequest, TxnRequest
+from collections.abc import Iterable
+
+from ha.etcd.api import LeaseGrantRequest, PutRequest, RequestOp, TxnRequest
 from ha.etcd.mvcc import Store
 
 DEFAULT_QUOTA_BYTES = 2 << 30
@@ -32,11 +34,15 @@ def cost_bytes(request: object) -> int:
         case PutRequest():
             return _PUT_BYTES + len(request.key) + len(request.value)
         case TxnRequest():
-            return max(sum(cost_bytes(op.request_put) for op in ops) for ops in (request.success, request.failure))
+            return max(_puts_bytes(request.success), _puts_bytes(request.failure))
         case LeaseGrantRequest():
             return _LEASE_BYTES
         case _:
             return 0
+
+
+def _puts_bytes(ops: Iterable[RequestOp]) -> int:
+    return sum([cost_bytes(op.request_put) for op in ops if op.request_put])
 
 
 def used_bytes(store: Store) -> int:

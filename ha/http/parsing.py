@@ -6,13 +6,17 @@ which the driver handles after all messages that were complete before it.
 llhttp runs in strict mode. A message with both Content-Length and Transfer-Encoding, bare line feeds or a blank before
 a colon is an error, so a request cannot be framed in two ways. llhttp does not limit sizes; the readers do. A header
 line that never ends may exceed the limit by one receive buffer.
+
+Most messages arrive in one piece, with a head that was seen before. Both readers remember such heads, and then skip
+llhttp and its callbacks. So messages may share their headers, which must not be changed.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Mapping
 from functools import lru_cache
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import httptools
 
@@ -40,6 +44,28 @@ class _RejectedError(Exception):
 
 
 _CACHED_BYTES_MAX = 256
+_KNOWN_HEAD_BYTES_MAX, _KNOWN_HEADS_MAX = 512, 512
+_T = TypeVar("_T")
+_known_responses: dict[bytes, tuple[int, int, dict[str, str]]] = {}
+"""The length of the body, the status and the headers, by head."""
+
+
+@lru_cache(maxsize=16)
+def _known_requests(_limits: Limits) -> dict[bytes, tuple[int, str, str, Mapping[str, str]]]:
+    """Return the length of the body, the method, the target and the headers, by head."""
+    return {}
+
+
+def _head_of(data: bytes | bytearray) -> bytes:
+    """Return the head with which a message begins. Empty: it is incomplete, or too long to remember."""
+    end = data.find(b"\r\n\r\n", 0, _KNOWN_HEAD_BYTES_MAX)
+    return bytes(data[: end + 4]) if end > 0 else b""
+
+
+def _remember(known: dict[bytes, _T], head: bytes, parsed: _T) -> None:
+    if len(known) >= _KNOWN_HEADS_MAX:
+        known.clear()
+    known[head] = parsed
 
 
 def _decode_header(name: bytes, value: bytes) -> tuple[str, str]:
@@ -83,6 +109,7 @@ class RequestReader:
         "_header_bytes",
         "_headers",
         "_is_upgrade",
+        "_known",
         "_limits",
         "_parser",
         "_peer",
@@ -102,7 +129,7 @@ class RequestReader:
         self.rejection: Rejection | None = None
         self.closing = self.in_message = self.in_head = self.wants_continue = self._is_upgrade = False
         self.rest = b""
-        self._limits = limits
+        self._limits, self._known = limits, _known_requests(limits)
         self._header_bytes = limits.header_bytes
         self._peer = peer
         self.identity: Identity | None = None
@@ -121,6 +148,18 @@ class RequestReader:
             if self._is_upgrade and len(self.rest) <= self._limits.body_bytes:
                 self.rest += data
             return
+        head = b"" if self.in_message or self.requests else _head_of(data)
+        if (known := self._known.get(head)) is not None and len(data) == len(head) + known[0]:
+            request = Request(known[1], known[2], known[3], bytes(data[len(head) :]), self._peer, self.identity)
+            self.requests.append(Incoming(request, keep_alive=True, http_1_0=False))
+            return
+        self._parse(data)
+        if head and len(self.requests) == 1 and not (self.in_message or self.closing or self.requests[0].http_1_0):
+            request = self.requests[0].request
+            if len(data) == len(head) + len(request.body):  # chunks would take more
+                _remember(self._known, head, (len(request.body), request.method, request.target, request.headers))
+
+    def _parse(self, data: bytes | bytearray) -> None:
         try:
             self._parser.feed_data(data)
         except httptools.HttpParserUpgrade as upgrade:
@@ -257,6 +296,17 @@ class ResponseReader:
 
     def feed(self, data: bytes | bytearray) -> None:
         """Parse bytes from the server."""
+        head = b"" if self._head_bytes or self._head_only else _head_of(data)
+        if (known := _known_responses.get(head)) is not None and len(data) == len(head) + known[0]:
+            _, self.status, self.headers = known
+            self._head_bytes, self.body = len(head), [bytes(data[len(head) :])] if known[0] else []
+            self.complete = self.keep_alive = self._framed = True
+            return
+        self._parse(data)
+        if head and self.keep_alive and len(data) == len(head) + (length := sum(map(len, self.body))):
+            _remember(_known_responses, head, (length, self.status, self.headers))
+
+    def _parse(self, data: bytes | bytearray) -> None:
         if not self.status:
             self._head_bytes += len(data)
         try:

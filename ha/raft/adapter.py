@@ -266,11 +266,18 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]  # PySyncObj is unt
 
     def run_tick(self) -> None:
         """Run one tick of PySyncObj. It calls the hooks below, in that order."""
-        if (
-            self._SyncObj__raftState == _State.FOLLOWER
-            and self._SyncObj__raftLastApplied == self._SyncObj__raftCommitIndex
-            and self.now < self._SyncObj__raftElectionDeadline
-        ):  # in most ticks of a follower, PySyncObj has nothing to do
+        if self._SyncObj__raftState == _State.LEADER:
+            is_idle = (
+                not self.checks_quorum_continuously
+                and self.now < self._SyncObj__newAppendEntriesTime
+                and self._SyncObj__raftLastApplied == self.journal.last_index
+            )
+        else:
+            is_idle = (
+                self.now < self._SyncObj__raftElectionDeadline
+                and self._SyncObj__raftLastApplied == self._SyncObj__raftCommitIndex
+            )
+        if is_idle:  # in most ticks, PySyncObj has nothing to do
             self.append_proposals()
             self.compact_log()
         else:

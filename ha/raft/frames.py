@@ -136,7 +136,7 @@ class FrameDecoder(FrameBuffer):
 
     def next_frame(self) -> Frame | None:
         """Return the next complete message, or None. Raises ProtocolError."""
-        body = self.next_body()
+        body = self.next_body() if self._buffer else None
         if body is None:
             return None
         try:

@@ -87,8 +87,11 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
         runner = trio._core._run.GLOBAL_RUN_CONTEXT.runner  # noqa: SLF001  (trio is pinned)
         events = self._events
         runnable = runner.runq
-        deadline = runner.deadlines.next_deadline()
-        while events and events[0][0] <= deadline:
+        deadlines = runner.deadlines
+        # The heap's first deadline may be outdated, but it is never later than the next one.
+        while events and (
+            not (heap := deadlines._heap) or events[0][0] <= heap[0][0] or events[0][0] <= deadlines.next_deadline()  # noqa: SLF001
+        ):
             at, order, event = heappop(events)
             if at > self.now:  # noqa: PLR1730  (faster than a call)
                 self.now = at
@@ -99,10 +102,9 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
                     gc.collect()
             if runnable:
                 return
-            deadline = runner.deadlines.next_deadline()
-        if self.now < deadline < inf:
+        if self.now < (deadline := deadlines.next_deadline()) < inf:
             self.now = deadline
-            runner.deadlines.expire(deadline)  # as trio would in its next pass
+            deadlines.expire(deadline)  # as trio would in its next pass
 
     def _abort_run(self) -> None:
         """End the simulation as Ctrl-C would, so that all tasks are cancelled in order.

@@ -11,6 +11,7 @@ import trio
 
 from ha.world import Address, CopyResult, Credentials, Identity, Stream
 from ha.world.copying import copy_streams
+from ha.world.sim.shortcuts import uncancelled_task
 from ha.world.sim.tls import Peer, SimTls
 from ha.world.sim.wire import VIRTUAL_ADDRESS, WINDOW_BYTES, Pipe, Wire
 from ha.world.virtual_address import VirtualStream, wait_holder
@@ -50,7 +51,8 @@ class SimStream(trio.abc.HalfCloseableStream):
         return self._closed or self.receiving.is_readable()
 
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
-        await trio.lowlevel.checkpoint_if_cancelled()
+        if uncancelled_task() is None:
+            await trio.lowlevel.checkpoint()
         if self._is_sending:
             raise trio.BusyResourceError("another task is sending")
         if self._sent_eof:
@@ -77,25 +79,27 @@ class SimStream(trio.abc.HalfCloseableStream):
         await self.sending.wait_room(self)
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
-        await trio.lowlevel.checkpoint_if_cancelled()
+        while (task := uncancelled_task()) is None:
+            await trio.lowlevel.checkpoint()
         if self._is_receiving:
             raise trio.BusyResourceError("another task is receiving")
-        self._is_receiving = True
-        try:
-            if self.verify is not None:
-                await self._receive_hello(self.verify)
-            return await self.receiving.take(self, max_bytes or 65536)
-        finally:
-            self._is_receiving = False
-
-    async def _receive_hello(self, verify: _Verify) -> None:
-        """A hello begins a segment, so it arrives whole."""
-        data = await self.receiving.take(self, WINDOW_BYTES)
-        if data:
-            hello, _, rest = data.partition(b"\n")
-            self._peer, self.verify = verify(hello), None
-            if rest:
-                self.receiving.unread(rest)
+        pipe = self.receiving
+        while not self._closed:
+            data = pipe.take((max_bytes or 65536) if self.verify is None else WINDOW_BYTES, task)
+            if data is None:
+                self._is_receiving = True
+                try:
+                    await trio.lowlevel.wait_task_rescheduled(pipe.abort_read)
+                finally:
+                    self._is_receiving = False
+            elif self.verify is None or not data:
+                return data
+            else:  # a hello begins a segment, so it arrives whole
+                hello, _, rest = data.partition(b"\n")
+                self._peer, self.verify = self.verify(hello), None
+                if rest:
+                    pipe.unread(rest)
+        raise trio.ClosedResourceError("this stream was closed")
 
     async def send_eof(self) -> None:
         await trio.lowlevel.checkpoint()

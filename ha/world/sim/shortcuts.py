@@ -23,7 +23,8 @@ from ha.world.sim.escape import patched
 from ha.world.sim.loop import Wait, run_loop
 
 _CONTEXT = _run.GLOBAL_RUN_CONTEXT
-_trio_enter, _trio_close = trio.CancelScope.__enter__, trio.CancelScope._close
+_trio_init, _trio_enter = trio.CancelScope.__init__, trio.CancelScope.__enter__
+_trio_close = trio.CancelScope._close
 
 
 def shortcuts(clock: SimClock) -> AbstractContextManager[None]:
@@ -34,6 +35,8 @@ def shortcuts(clock: SimClock) -> AbstractContextManager[None]:
         (trio, "sleep", sleep),
         (trio, "current_time", clock.current_time),
         (_run, "current_time", clock.current_time),
+        (trio, "move_on_after", _move_on_after),
+        (_run.CancelScope, "__init__", _init_scope),
         (_run.CancelScope, "__enter__", _enter_scope),
         (_run.CancelScope, "_close", _close_scope),
         (_run.CancelScope, "_might_change_registered_deadline", lambda self: _DeadlineChange(self)),  # noqa: PLW0108  (a method)
@@ -45,9 +48,35 @@ def shortcuts(clock: SimClock) -> AbstractContextManager[None]:
     return patched(patches)
 
 
+def uncancelled_task() -> _run.Task | None:
+    """As ``checkpoint_if_cancelled``, without a coroutine. Return the current task, or None if a checkpoint raises."""
+    task = _CONTEXT.task
+    if task._cancel_status.effectively_cancelled or (task._runner.ki_pending and task is task._runner.main_task):
+        return None
+    task._cancel_points += 1
+    return task
+
+
+def _move_on_after(seconds: float, *, shield: bool = False) -> trio.CancelScope:
+    return trio.CancelScope(relative_deadline=seconds, shield=shield)
+
+
+def _init_scope(
+    scope: trio.CancelScope, *, relative_deadline: float = inf, deadline: float = inf, shield: bool = False
+) -> None:
+    """As ``CancelScope.__init__``, which still reports invalid deadlines."""
+    if not (relative_deadline >= 0 if deadline == inf else relative_deadline == inf and deadline < inf):
+        _trio_init(scope, relative_deadline=relative_deadline, deadline=deadline, shield=shield)
+    scope._cancel_status = scope._cancel_reason = None
+    scope._has_been_entered = scope._cancel_called = scope.cancelled_caught = False
+    scope._registered_deadline, scope._shield = inf, shield
+    scope._relative_deadline, scope._deadline = relative_deadline, deadline
+
+
 def _enter_scope(scope: trio.CancelScope) -> trio.CancelScope:
     """As ``CancelScope.__enter__``, which still handles errors and scopes that begin cancelled."""
-    task, now = _CONTEXT.task, trio.current_time()
+    task = _CONTEXT.task
+    now = task._runner.clock.now
     parent: Any = task._cancel_status  # None in trio's first task
     deadline = scope._deadline if scope._relative_deadline == inf else now + scope._relative_deadline
     if (
@@ -59,9 +88,9 @@ def _enter_scope(scope: trio.CancelScope) -> trio.CancelScope:
     ):
         return _trio_enter(scope)
     scope._has_been_entered, scope._deadline, scope._relative_deadline = True, deadline, inf
-    status = scope._cancel_status = task._cancel_status = _run.CancelStatus(scope)
-    status._parent = parent
-    status._tasks.add(task)
+    status = scope._cancel_status = task._cancel_status = object.__new__(_run.CancelStatus)
+    status._scope, status._parent, status._children, status._tasks = scope, parent, set(), {task}
+    status.effectively_cancelled = status.abandoned_by_misnesting = False
     parent._children.add(status)
     parent._tasks.remove(task)
     if deadline != inf:

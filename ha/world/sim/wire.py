@@ -278,15 +278,17 @@ class Pipe:
         """Send a segment."""
         wire, now, link = self.wire, self._clock.now, self._link
         wire.trace.add(now, self.number, data)
+        size = len(data)
         if link.cuts or link.delays or link.bandwidths:
-            link.held_bytes += len(data)
-        arrival = wire.arrival(link, now, len(data))
+            link.held_bytes += size
+        arrival = wire.arrival(link, now, size)
         if link.losses:
             arrival = self._with_losses(arrival)
-        arrival = self._last_arrival = max(self._last_arrival, arrival)
-        self._in_flight.append((arrival, data))
-        self._used_bytes += len(data)
-        self._clock.call_at(arrival, self.arrive)
+        if arrival > self._last_arrival:
+            self._last_arrival = arrival
+        self._in_flight.append((self._last_arrival, data))
+        self._used_bytes += size
+        self._clock.call_at(self._last_arrival, self.arrive)
 
     def _with_losses(self, arrival: float) -> float:
         """Return when a segment arrives that may be lost. If it is not, it reveals an earlier loss."""
@@ -343,8 +345,9 @@ class Pipe:
             self._arrived.append(in_flight.popleft()[1])
         if self._reset_at is not None and self._reset_at <= now:
             self._is_reset = True
-        if self._arrived or self._is_reset:
-            self.wake_reader()
+        if (task := self._reader) is not None and (self._arrived or self._is_reset):
+            self._reader = None
+            task._runner.reschedule(task)  # noqa: SLF001  (trio is pinned)
 
     def resume(self) -> None:
         """Send everything in flight again, because the link was restored."""
@@ -385,41 +388,18 @@ class Pipe:
         self._arrived.clear()
         self._link.pipes.pop(self, None)
         self._room.unpark_all()
-        self.wake_reader()
-
-    def wake_reader(self) -> None:
-        if self._reader is not None:
-            task, self._reader = self._reader, None
+        if (task := self._reader) is not None:
+            self._reader = None
             trio.lowlevel.reschedule(task)
 
-    async def take(self, stream: SimStream, max_bytes: int) -> bytes:
-        """Read at least one byte. Returns b"" at the end of the stream."""
-        while True:
-            stream.check_open()
-            if self._arrived:
-                return self._read(max_bytes)
+    def take(self, max_bytes: int, task: trio.lowlevel.Task) -> bytes | None:
+        """Read at least one byte, or b"" at the end of the stream. None: `task` must block, and is woken by data."""
+        arrived = self._arrived
+        if not arrived:
             if self._is_reset:
                 raise trio.BrokenResourceError("connection reset by peer")
-            self._reader = trio.lowlevel.current_task()
-            await trio.lowlevel.wait_task_rescheduled(self._abort)
-
-    def is_readable(self) -> bool:
-        return bool(self._arrived) or self._is_reset
-
-    def unread(self, data: bytes) -> None:
-        """Put back the end of what `take` has just returned."""
-        self._arrived.appendleft(data)
-        if self._back.cuts:
-            self._unacknowledged_bytes -= len(data)
-        else:
-            self._used_bytes += len(data)
-
-    def _abort(self, _: object) -> trio.lowlevel.Abort:
-        self._reader = None
-        return trio.lowlevel.Abort.SUCCEEDED
-
-    def _read(self, max_bytes: int) -> bytes:
-        arrived = self._arrived
+            self._reader = task
+            return None
         data = arrived[0]
         if not data:
             return b""
@@ -437,6 +417,21 @@ class Pipe:
                 self._room.unpark_all()
             self._used_bytes -= len(data)
         return data
+
+    def is_readable(self) -> bool:
+        return bool(self._arrived) or self._is_reset
+
+    def unread(self, data: bytes) -> None:
+        """Put back the end of what `take` has just returned."""
+        self._arrived.appendleft(data)
+        if self._back.cuts:
+            self._unacknowledged_bytes -= len(data)
+        else:
+            self._used_bytes += len(data)
+
+    def abort_read(self, _: object) -> trio.lowlevel.Abort:
+        self._reader = None
+        return trio.lowlevel.Abort.SUCCEEDED
 
     def _coalesce(self, data: bytes, max_bytes: int) -> bytes:
         """Join segments that have arrived, as one read of a socket does."""
