@@ -154,9 +154,9 @@ class RequestReader:
             self.requests.append(Incoming(request, keep_alive=True, http_1_0=False))
             return
         self._parse(data)
-        if head and len(self.requests) == 1 and not (self.in_message or self.closing or self.requests[0].http_1_0):
-            request = self.requests[0].request
-            if len(data) == len(head) + len(request.body):  # chunks would take more
+        if head and self.requests and self.rejection is None:
+            request, keep_alive, http_1_0 = self.requests[0]
+            if keep_alive and not http_1_0 and len(data) == len(head) + len(request.body):  # chunks would take more
                 _remember(self._known, head, (len(request.body), request.method, request.target, request.headers))
 
     def _parse(self, data: bytes | bytearray) -> None:

@@ -75,7 +75,7 @@ def _init_scope(
 
 def _enter_scope(scope: trio.CancelScope) -> trio.CancelScope:
     """As ``CancelScope.__enter__``, which still handles errors and scopes that begin cancelled."""
-    task = _CONTEXT.task
+    task: Any = _CONTEXT.task
     now = task._runner.clock.now
     parent: Any = task._cancel_status  # None in trio's first task
     deadline = scope._deadline if scope._relative_deadline == inf else now + scope._relative_deadline

@@ -284,8 +284,7 @@ class Pipe:
         arrival = wire.arrival(link, now, size)
         if link.losses:
             arrival = self._with_losses(arrival)
-        if arrival > self._last_arrival:
-            self._last_arrival = arrival
+        self._last_arrival = max(self._last_arrival, arrival)
         self._in_flight.append((self._last_arrival, data))
         self._used_bytes += size
         self._clock.call_at(self._last_arrival, self.arrive)
