@@ -48,7 +48,7 @@ RUNS: dict[str, dict[str, object]] = {
     "scale": {"cases": [{"nodes": 100, "pods": 1000}]},
     "simulation": {"rounds": 3},
     "mutants": {"rounds": 1, "shrink": "5s", "mutants": sorted(get_args(MutantName))[::13]},
-    "mutations": {"count": 48},
+    "mutations": {},
     "store-throughput": {},
 }
 SOURCES = {
