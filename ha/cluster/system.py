@@ -61,7 +61,7 @@ class _Kubernetes:
             if "small-buffers" in internals
             else nullcontext(),
             hiccups(random) if "hiccups" in internals else nullcontext(),
-            monitored(findings) if has_monitors(scenario) else nullcontext(),
+            monitored(findings, is_search=bool(scenario.branches)) if has_monitors(scenario) else nullcontext(),
         ):
             yield
 

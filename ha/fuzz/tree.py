@@ -85,7 +85,8 @@ class _Tree:
         if len(root.path.steps) == 1 and (lost := self._schedules.lose_pods(root.path)):
             self._heal(lost)
         for drill in draw_drills(self._root):
-            self._heal(drill)
+            if not self._is_over:  # not counted as healed: it has no faults, or no history
+                self._count(drill, trial.heal(self._simulator, drill), is_healed=True)
 
     @property
     def _is_over(self) -> bool:
@@ -147,6 +148,7 @@ class _Tree:
             path = parent.path.then(replace(path.steps[-1], length_s=round(pause.at_s - parent.path.end_s, 6)))
             self._stops[pause.cause.state] += 1
             self._reached[path.steps[-1].seed] = f"{pause.cause.state} on {pause.cause.node}"
+        self.explored.inconclusive += judged.verdict == "inconclusive"
         self._count(path, judged, is_healed=False)
         if pause is None:
             return None
@@ -164,14 +166,15 @@ class _Tree:
 
     def _heal(self, path: Path) -> None:
         if not self._is_over:
+            judged = trial.heal(self._simulator, path)
             self.explored.healed += 1
-            self._count(path, trial.heal(self._simulator, path), is_healed=True)
+            self.explored.inconclusive += judged.verdict == "inconclusive"
+            self._count(path, judged, is_healed=True)
 
     def _count(self, path: Path, judged: CaseResult, *, is_healed: bool) -> None:
         if judged.kinds:
             self.explored.finding = Finding(judged=judged, path=path, is_healed=is_healed, steps=self._steps(path))
         self.explored.cases.append(path)
-        self.explored.inconclusive += judged.verdict == "inconclusive"
 
     def _steps(self, path: Path) -> list[StepRecord]:
         return [

@@ -31,8 +31,8 @@ METHODS = {
     "simulation": "The figure includes all components, the observers and the recording.",
     "release": "Both versions run `ha run stacked-3 --world sim` and `ha fuzz stacked-3 --jobs 1` in turn, with the "
     "same Python, libraries and seeds. The times include start-up and all forks, but no compiling. A case counts if it "
-    "was healed and is not inconclusive. The searches draw different cases: ours heals every path on etcd alone, and "
-    "also counts the [drills](search.md#drills) of repairs, which have no faults. These are the cheapest cases, so "
+    "was healed and is not inconclusive. The searches draw different cases: ours heals every path on etcd alone, which "
+    "is cheap. It also spends time on [rigs](search.md#rigs) and [drills](search.md#drills), which do not count. So "
     "that ratio does not measure the speed of the simulation. Memory is the proportional "
     "set size of all processes, sampled five times a second. The benchmark needs a git clone with its history.",
     "mutants": "Each search runs `ha fuzz` on one core with one planted bug. [The search](search.md#what-it-finds) "

@@ -333,7 +333,8 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
             description="In the simulated world only. monitors: check invariants inside the components. small-buffers: "
             "shrink buffers, batches and etcd's request timeout, so that a light load reaches these limits. "
             "hiccups: delay some watch events and reads, and lose some responses to writes. "
-            "rigs: with monitors, first test single components against scripted neighbours."
+            "rigs: with monitors, first test single components against scripted neighbours. "
+            "The stock engine has neither monitors nor rigs."
         ),
     ] = []
 

@@ -157,6 +157,8 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
     check_measurable(spec, report)
     expect_rules.experiment(spec, report)
     check_expiry_time(spec, report)
+    if "rigs" in spec.internals and "monitors" not in spec.internals:
+        report("internals", "found rigs without monitors", allowed="[monitors, rigs], or no rigs")
     if spec.expect.recovery and not spec.faults:
         report("expect.recovery", "there is no fault to recover from", allowed="at least one fault")
     claimed = spec.expect.expected_violation

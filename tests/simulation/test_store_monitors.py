@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ha.bench.pool import call_in_fork
-from ha.fuzz import trial
+from ha.fuzz import tree, trial
 from ha.fuzz.cases import draw_root
 from ha.fuzz.drills import draw_drills
 from ha.fuzz.paths import Path
@@ -25,6 +25,12 @@ def test_the_store_passes_its_drills() -> None:
     (queries,), repairs = _drills(BROAD), _drills(REPAIR)
     assert trial.heal(None, queries).kinds == []
     assert {trial.heal(None, repair).verdict for repair in repairs} == {"pass"}
+
+
+def test_drills_do_not_count_as_healed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tree, "_BUDGET", 0)
+    explored = call_in_fork(lambda: tree.explore(draw_root(_SPACE, 50 + BROAD), 0, lambda: False))
+    assert (len(explored.cases), explored.healed, explored.inconclusive) == (2, 0, 0)
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,6 @@ _MONITORS = (
     RaftMonitor,
     QuorumMonitor,
     CauseMonitor,
-    CalmMonitor,
     StoreMonitor,
     RequestMonitor,
     LeaseMonitor,
@@ -53,10 +52,13 @@ _MONITORS = (
 
 
 @contextmanager
-def monitored(findings: Findings) -> Iterator[None]:
-    """Wrap the methods of the components for one simulation. Plant any mutant first."""
+def monitored(findings: Findings, *, is_search: bool = False) -> Iterator[None]:
+    """Wrap the methods of the components for one simulation. Plant any mutant first.
+
+    `is_search`: the load is that of a search, which is too light to delay a request.
+    """
     ledger = Ledger()
     with ExitStack() as stack:
-        for monitor in _MONITORS:
+        for monitor in (*_MONITORS, CalmMonitor) if is_search else _MONITORS:
             stack.enter_context(patched(monitor(findings, ledger).patches()))
         yield

@@ -69,7 +69,8 @@ async def _check_compaction(rig: Rig, store: FakeEtcd) -> None:
         revision = store.machine.store.revision
         await trio.sleep(_COMPACTION_S - _SETTLE_S)
         turn = store.machine.store.range(RangeRequest(b"compact_rev_key"))
-        compacted = int(turn.kvs[0].value) if isinstance(turn, RangeResult) and turn.kvs else 0
+        assert isinstance(turn, RangeResult), "the current revision can always be read"
+        compacted = int(turn.kvs[0].value) if turn.kvs else 0
         rig.require(compacted <= revision, "the API server compacts recent history")
 
 

@@ -114,7 +114,8 @@ class SimClock(_Subclassable, MockClock):  # type: ignore[misc]  # final, see ab
         runner = trio._core._run.GLOBAL_RUN_CONTEXT.runner  # noqa: SLF001  (trio is pinned)
         if self.stuck is None:
             runnable = ", ".join(sorted({task.name for task in runner.runq})[:3])
-            self.stuck = f"virtual time has stood still at {self.now} s" + (f", with {runnable}" if runnable else "")
+            progress = "has stood still" if self._reads_per_s_max == inf else "hardly advances"
+            self.stuck = f"virtual time {progress} at {self.now} s" + (f", with {runnable}" if runnable else "")
             runner.deliver_ki()
         elif self.reads > 2 * self._reads_max:
             raise StuckError(self.stuck)

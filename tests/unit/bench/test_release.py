@@ -54,6 +54,7 @@ def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         subprocess.run(["git", *words.split()], cwd=root, check=True, capture_output=True)
     (root / "ha/cli/main.py").write_text(PROGRAM.format(run_s=0.1, healed=12))
     monkeypatch.setattr(release, "_CHECKOUT", root)
+    monkeypatch.setattr(release, "_MEMORY_EVERY_S", 0.02)
     return root
 
 
@@ -84,3 +85,8 @@ def test_a_command_that_does_not_pass_cannot_be_measured(tmp_path: Path) -> None
 def test_a_revision_that_the_checkout_lacks_is_bad_input() -> None:
     with pytest.raises(SpecError, match="dd3a76e"):
         with_programs(load_benchmark("release"))
+
+
+def test_an_unknown_topology_is_bad_input() -> None:
+    with pytest.raises(SpecError, match="nosuch"):
+        with_programs(replace(load_benchmark("release"), topology="nosuch"))

@@ -97,3 +97,9 @@ def test_faults_may_overlap_on_one_target(write) -> None:
     two = "fault: pause, target: etcd, at: 1s}, {fault: kill, target: etcd"
     loaded = scenario("stacked-3", write("e.yaml", EXPERIMENT.format(topology="stacked-3", fault=two)))
     assert hits_a_target_twice(loaded.experiment)
+
+
+def test_rigs_need_monitors(write) -> None:
+    text = EXPERIMENT.format(topology="stacked-3", fault="fault: kill, target: etcd-leader")
+    with pytest.raises(SpecError, match="rigs without monitors"):
+        scenario("stacked-3", write("e.yaml", f"{text}internals: [rigs]\n"))
