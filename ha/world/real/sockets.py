@@ -6,7 +6,7 @@ is a third of the total cost.
 
 Here, as in the simulated world, a send that does not block runs no other task. `Receiver` waits before it reads, since
 a caller mostly arrives before the data does. Each socket is registered once, edge-triggered, in an epoll of this module
-(`_ReadinessPoller`). One task per process waits for that epoll and wakes the tasks whose sockets have data.
+(`_ReadinessPoller`). trio's run loop waits for that epoll too, and wakes the tasks whose sockets have data.
 """
 
 from __future__ import annotations
@@ -17,9 +17,11 @@ import select
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NoReturn
+from time import monotonic
+from typing import Any
 
 import trio
+from trio._core import _run
 
 from ha.world import Address, Stream
 from ha.world.real import linux, socket_copy
@@ -31,6 +33,8 @@ _NOTSENT_LOWAT_BYTES = 16 * 1024
 _ENDED = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
 _MAX_EVENTS = 256
 """Events that are handled before other tasks run."""
+_POLL_EVERY_S = 0.0002
+"""The least time between two polls while tasks are runnable."""
 
 
 def prepare(sock: trio.socket.SocketType) -> None:
@@ -56,22 +60,40 @@ def send_now(descriptor: int, data: bytes | bytearray | memoryview) -> int:
 
 
 class _ReadinessPoller:
-    """The epoll of this process, and the receiver of each registered socket."""
+    """The epoll of this process, and the receiver of each registered socket. It wraps the epoll of trio's run loop.
+
+    A task that waits for this epoll would add a pass of the loop and two system calls to each message.
+    """
 
     def __init__(self) -> None:
         self._epoll = select.epoll()
         self._receivers: dict[int, Receiver] = {}
+        self._polled_at = 0.0
+        self._runnable = _run.GLOBAL_RUN_CONTEXT.runner.runq
+        manager: Any = _run.GLOBAL_RUN_CONTEXT.runner.io_manager
+        self._outer: select.epoll = manager._epoll  # noqa: SLF001  (trio is pinned)
+        self._outer.register(self._epoll, select.EPOLLIN)
+        self._own_event = self._epoll.fileno(), select.EPOLLIN
+        self.register, self.modify, self.unregister = self._outer.register, self._outer.modify, self._outer.unregister
+        manager._epoll = self  # noqa: SLF001
 
-    async def run(self) -> NoReturn:
-        try:
-            while True:
-                await trio.lowlevel.wait_readable(self._epoll.fileno())
-                for descriptor, events in self._epoll.poll(0, _MAX_EVENTS):
-                    receiver = self._receivers.get(descriptor)
-                    if receiver is not None:
-                        receiver.notify(has_ended=bool(events & _ENDED))
-        finally:
-            self._epoll.close()
+    def poll(self, timeout_s: float, events_max: int) -> list[tuple[int, int]]:
+        """Wake our receivers, and return trio's events. trio calls this in each pass, also while tasks are runnable."""
+        if self._runnable and monotonic() < self._polled_at + _POLL_EVERY_S:
+            return []
+        found = self._outer.poll(timeout_s, events_max + 1)
+        self._polled_at = monotonic()
+        if self._own_event in found:
+            found.remove(self._own_event)
+            for descriptor, events in self._epoll.poll(0, _MAX_EVENTS):
+                receiver = self._receivers.get(descriptor)
+                if receiver is not None:
+                    receiver.notify(has_ended=bool(events & _ENDED))
+        return found
+
+    def close(self) -> None:
+        self._epoll.close()
+        self._outer.close()
 
     def add(self, descriptor: int, receiver: Receiver) -> None:
         self._receivers[descriptor] = receiver
@@ -91,7 +113,6 @@ def _get_poller() -> _ReadinessPoller:
     if poller is None:
         poller = _ReadinessPoller()
         _poller.set(poller)
-        trio.lowlevel.spawn_system_task(poller.run)
     return poller
 
 
