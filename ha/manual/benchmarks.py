@@ -34,7 +34,9 @@ METHODS = {
     "was healed and is not inconclusive. The searches draw different cases: ours heals every path on etcd alone, which "
     "is cheap. It also spends time on [rigs](search.md#rigs) and [drills](search.md#drills), which do not count. So "
     "that ratio does not measure the speed of the simulation. Memory is the proportional "
-    "set size of all processes, sampled five times a second. The benchmark needs a git clone with its history.",
+    "set size of all processes, sampled five times a second. The benchmark needs a git clone with its history. "
+    "The profile of a run is flat: each request passes the load balancer, an API server and three members as bytes, "
+    "and the observers poll every 25 ms.",
     "mutants": "Each search runs `ha fuzz` on one core with one planted bug. [The search](search.md#what-it-finds) "
     "was tuned on these bugs.",
     "mutations": "Each search runs `ha fuzz` on one core with one [generated bug](search.md#generated-bugs).",
