@@ -6,7 +6,6 @@ Clients share the machine with the server under test, and a gRPC client in Pytho
 from __future__ import annotations
 
 import re
-import resource
 import shutil
 import subprocess  # noqa: TID251  (a client outside the cluster)
 import tempfile
@@ -16,6 +15,7 @@ from pathlib import Path
 
 from ha.bench.measure import CannotMeasureError
 from ha.world import Address
+from ha.world.real.resource_usage import children_cpu_s
 
 WARM_UP_S = 0.2
 """Clients connect and send for this long before their requests count."""
@@ -53,7 +53,7 @@ def send(request: Request, servers: Sequence[Address], *, clients: int, duration
     if not request.grpc:
         flags = ["--h1", "--header=content-type: application/json"]
     concurrency = "--max-concurrent-streams" if request.is_multiplexed else "--clients"
-    before_s = _children_cpu_s()
+    before_s = children_cpu_s()
     latencies_s: list[float] = []
     with tempfile.TemporaryDirectory() as directory:
         body = Path(directory, "body")
@@ -75,7 +75,7 @@ def send(request: Request, servers: Sequence[Address], *, clients: int, duration
             running.append((process, log))
         for process, log in running:
             latencies_s += _latencies_s(process, log)
-    return Load(latencies_s, _children_cpu_s() - before_s)
+    return Load(latencies_s, children_cpu_s() - before_s)
 
 
 def _latencies_s(process: subprocess.Popen[str], log: Path) -> list[float]:
@@ -88,8 +88,3 @@ def _latencies_s(process: subprocess.Popen[str], log: Path) -> list[float]:
     if process.returncode or received is None or not int(received[1]) or errors:
         raise CannotMeasureError(f"h2load failed (statuses: {errors}): {output[-500:]}")
     return [int(latency_us) / 1e6 for _, _, latency_us in lines]
-
-
-def _children_cpu_s() -> float:
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return used.ru_utime + used.ru_stime

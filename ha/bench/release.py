@@ -11,7 +11,6 @@ healed and its verdict is not inconclusive. A failed command ends the benchmark,
 from __future__ import annotations
 
 import os  # noqa: TID251  (the environment of the commands)
-import resource
 import subprocess  # noqa: TID251  (runs git and ha, outside of every world)
 import sys
 from collections.abc import Sequence
@@ -27,7 +26,7 @@ from ha.fuzz.tasks import CYCLE
 from ha.history.benchmark import FigureTable, Row
 from ha.spec.problems import Problem, SpecError
 from ha.spec.release_benchmark import ReleaseBenchmark
-from ha.world.real.resource_usage import measure_processes
+from ha.world.real.resource_usage import children_cpu_s, measure_processes
 
 _CHECKOUT = Path(__file__).parents[2]
 _SAMPLER = Path(__file__).with_name("sampler.py")
@@ -77,10 +76,10 @@ class _Version:
         }
         command = [sys.executable, "-P", *program, *arguments]
         with TemporaryFile() as out, TemporaryFile() as errors:
-            before_s = _children_s()
+            before_s = children_cpu_s()
             with subprocess.Popen(command, cwd=self.scratch, env=environment, stdout=out, stderr=errors) as process:  # noqa: S603
                 peak_bytes = _wait_sampling_memory(process)
-            usage = _Usage(_children_s() - before_s, peak_bytes / 2**20)
+            usage = _Usage(children_cpu_s() - before_s, peak_bytes / 2**20)
             out.seek(0)
             errors.seek(0)
             if process.returncode != 0:
@@ -108,12 +107,6 @@ class _Version:
         self.call([str(self.root / "ha")], program=["-m", "compileall", "-q"])
         self.run(topology, 0)
         self.search(topology, 0, 1)
-
-
-def _children_s() -> float:
-    """Return the processor time of all descendants that have ended."""
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
 
 
 def _wait_sampling_memory(process: subprocess.Popen[bytes]) -> int:

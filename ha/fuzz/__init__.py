@@ -8,7 +8,7 @@ Read in this order:
     paths                              a path is a base scenario (cluster, clients, seed) and the steps that follow it
     shapes, cases, targets, schedules  draw base scenarios and steps
     trial, features, tree              grow the tree of one seed, towards new states
-    drills                             add short, healed cases after a tree
+    drills                             add short cases after a tree
     shrinking                          simplify a failing path
     tasks, frontier, search            run many seeds on this machine (`workers`) or on several (`dask`)
 """

@@ -1,4 +1,4 @@
-"""Drills are short, healed cases that run after a tree, on its cluster but with other clients.
+"""Drills are short cases that run after a tree, on its cluster but with other clients.
 
 A tree has one workload mix and at most one repair, so a short search would miss most of them. A drill costs little
 because it has few faults. Without any fault, a repair has no reason to fail.
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ha.fuzz.paths import Path, Step
-from ha.fuzz.repairs import PROCEDURES_ALONE, with_repair
+from ha.fuzz.repairs import count_procedures, with_repair
 from ha.fuzz.shapes import unit_s
 from ha.fuzz.targets import all_of
 from ha.fuzz.tasks import BROAD, CYCLE
@@ -40,6 +40,6 @@ def draw_drills(root: Path) -> Iterator[Path]:
         topology = replace(topology, etcd=replace(topology.etcd, snapshot_count=_SNAPSHOT_COUNT))
         puts = Workload(type="put", clients=3, rate_per_s=1 / unit)
         light = replace(base, topology=topology, experiment=replace(base.experiment, workloads=[puts]))
-        for number in range(PROCEDURES_ALONE):
+        for number in range(count_procedures(light)):
             repair = with_repair(random, light, 0.0, procedure=number)
             yield Path(base_scenario=repair, steps=(Step(seed=0, length_s=unit),))

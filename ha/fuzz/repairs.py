@@ -19,12 +19,15 @@ from ha.spec.vocabulary import StepName
 from ha.world import Random
 
 MEMBERS_MIN = 3
-PROCEDURES_ALONE = 7
-"""The number of procedures for etcd alone."""
 _PAUSE = [(3, 0.0), (2, 0.3), (2, 1.0), (1, 3.0)]
 """Before each step, in units. It is added to the `after_s` of a procedure, which is in units too."""
 _BUMP = 1_000_000
 _QUOTA_BYTES = 1 << 20
+
+
+def count_procedures(base: Scenario) -> int:
+    """Return the number of procedures for the cluster of a scenario."""
+    return len(_Procedures(Random(0), base).table())
 
 
 def with_repair(random: Random, base: Scenario, start_s: float, *, procedure: int | None = None) -> Scenario:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 
 import trio
 
@@ -15,8 +15,17 @@ from ha.system import Findings
 from ha.world.sim import current_node
 from ha.world.sim.host import SimHost
 
+_TRACEBACK = "Traceback (most recent call last)"
 _REPEATS_MAX = 100
 """Within one second. Retries with the shortest back-off stay far below."""
+
+
+def logged_exceptions(fields: Mapping[str, object]) -> list[str]:
+    """Return the last line of each traceback in the fields of a log line.
+
+    Servers log an unexpected exception and continue, so a client sees only a failed request.
+    """
+    return [text.strip().splitlines()[-1] for text in map(str, fields.values()) if _TRACEBACK in text]
 
 
 class ConductMonitor(Monitor):
@@ -29,10 +38,8 @@ class ConductMonitor(Monitor):
         return [around(SimHost, "log", self._check_log), around(KubeClient, "_call", self._check_pace)]
 
     def _check_log(self, call: Callable[[], None], host: SimHost, message: str, /, **fields: object) -> None:
-        """Servers log an unexpected exception and continue, so a client sees only a failed request."""
-        for value in fields.values() if host.is_attached else ():
-            if isinstance(value, str) and "Traceback (most recent call last)" in value:
-                self._report(f"{message} on {host.node}: {value.strip().splitlines()[-1]}")
+        for error in logged_exceptions(fields) if host.is_attached else ():
+            self._report(f"{message} on {host.node}: {error}")
         call()
 
     def _check_pace(

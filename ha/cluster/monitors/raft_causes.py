@@ -54,7 +54,7 @@ _PROMPT_S = 0.02
 
 @dataclass
 class _Seen:
-    """What one member has received. Times are those of its own clock."""
+    """The messages that one member has received. Times use that member's clock."""
 
     leader: str = ""
     heard_s: float = -inf

@@ -8,6 +8,7 @@ from typing import cast
 
 import trio
 
+from ha.cluster.monitors.conduct import logged_exceptions
 from ha.world import Address, CopyResult, Host, Stream
 from ha.world.copying import copy_streams
 from ha.world.sim import SimWorld
@@ -43,11 +44,10 @@ class Rig:
         return host
 
     def check_logs(self) -> None:
-        """Report a logged traceback, because servers log an unexpected exception and continue."""
+        """Report a logged exception."""
         for *_, message, fields in self._world.logs:
-            for text in map(str, fields.values()):
-                if "Traceback (most recent call last)" in text:
-                    self.require(False, f"{message}: {text.strip().splitlines()[-1]}")
+            for error in logged_exceptions(fields):
+                self.require(False, f"{message}: {error}")
 
 
 class End(trio.abc.HalfCloseableStream):

@@ -62,6 +62,12 @@ def measure_process() -> ProcessUsage:
     )
 
 
+def children_cpu_s() -> float:
+    """Return the processor time of all descendants that have ended."""
+    used = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return used.ru_utime + used.ru_stime
+
+
 def measure_processes(pids: Iterable[int]) -> dict[int, ResourceUsage]:
     """Measure processes, each with its descendants. Leaves out those that are gone."""
     stats: dict[int, _Stat] = {}
