@@ -91,8 +91,9 @@ def run_scenario(
             recording.phase("check")
             return judge(system, judged, observed, recording, seed=seed, started=started, world="sim", repeat=repeat)
 
+    seeded = msgspec.structs.replace(scenario, seed=seed)
     try:
-        with unwrapped_errors(), system.instrument(scenario, steering.findings, lambda: worlds[0].random("hiccups")):
+        with unwrapped_errors(), system.instrument(seeded, steering.findings, lambda: worlds[0].random("hiccups")):
             run = simulate(main, seed=seed, reads_per_s_max=_reads_per_s_max(scenario))
     except StuckError as error:
         raise HungError(f"a component never waits: {error}") from error

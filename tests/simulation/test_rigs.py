@@ -66,3 +66,19 @@ def test_the_garbage_collector_keeps_an_orphan_that_its_informer_shows_late(monk
     monkeypatch.setattr(Watch, "__anext__", delay_replica_sets)
     monkeypatch.setattr(rigs, "RIGS", {"controllers": rigs.RIGS["controllers"]})
     assert rigs.run_rigs(1) == []
+
+
+def test_the_seed_of_a_run_draws_its_rigs(monkeypatch: pytest.MonkeyPatch) -> None:
+    seeds = []
+    monkeypatch.setattr("ha.cluster.system.run_rigs", lambda seed: seeds.append(seed) or [])
+    experiment = Experiment(
+        name="e",
+        claim="c",
+        topologies=["etcd-3"],
+        duration_s=0.5,
+        workloads=[Workload(type="put", clients=1, rate_per_s=10)],
+        faults=[],
+        internals=["monitors", "rigs"],
+    )
+    run_scenario(KUBERNETES, Scenario(name="s", topology=load_topology("etcd-3"), experiment=experiment), seed=7)
+    assert seeds == [7]
