@@ -16,7 +16,7 @@ from ha.cluster import front, manifests
 from ha.cluster.certificates import Certificates
 from ha.cluster.engines import BALANCERS, CONTROL_PLANES, STORES
 from ha.cluster.engines.balancer import Balancer
-from ha.cluster.engines.control_plane import ControlPlane, default_etcd_servers, time_scale
+from ha.cluster.engines.control_plane import ControlPlane, component_read_idle_s, default_etcd_servers
 from ha.cluster.engines.store import MemberSettings, Store
 from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS, LOCAL_BALANCER
 from ha.cluster.probes import probe_credentials
@@ -41,8 +41,6 @@ PROGRAMS = {KUBELET, COMMAND, STAND_IN, manifests.PROXY}.union(
     STATIC_POD_IMAGES.values(),
     _FRONT_IMAGES.values(),
 )
-_READ_IDLE_S = 30.0
-"""Silence after which client-go pings its connection."""
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _EXCLUDE_FROM_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
 
@@ -250,7 +248,7 @@ def _kubelet_node(draft: Plan, name: str, role: Role) -> NodePlan:
     if programs is not None:
         launches += programs.launch(draft, name)
         static_pod_images |= manifests.images(programs.programs)
-    read_idle_s = None if draft.topology.is_hardened else _READ_IDLE_S * time_scale(timings)
+    read_idle_s = component_read_idle_s(draft.topology)
     daemons = {} if is_standalone else manifests.daemons(draft, name, read_idle_s)
     labels, taints = {}, []
     if role == "control-plane":

@@ -18,6 +18,7 @@ from ha.kube.client import KubeClient, add_client_metrics
 from ha.kube.component_access import restricted
 from ha.kube.election import LeaderElector
 from ha.kube.events import EventRecorder
+from ha.kube.http2.transport import kept_transport
 from ha.metrics import Metrics
 from ha.world import Address, Credentials, Host, with_tls
 
@@ -37,6 +38,8 @@ class CandidateConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, k
     """See `LeaderElector`."""
     client_timeout_s: float = 2.0
     """Requests for the Lease get at most half of the renew deadline, as in client-go."""
+    read_idle_s: float | None = None
+    """See `ha.kube.http2`. None: HTTP/1.1."""
 
 
 class Candidate(Protocol):
@@ -64,11 +67,13 @@ async def run_candidate(
 ) -> None:
     """Run until cancelled. Started when the health endpoint listens. Raises LostLeaseError."""
     net, server = with_tls(host.net, config.tls), Address.parse(config.api_server)
+    transport = kept_transport(host.net, server, config.tls, config.read_idle_s)
     lease_client = KubeClient(
         net,
         server,
         user_agent=f"{lease_name}/leader-election",
         timeout_s=min(config.client_timeout_s, config.lease_renew_deadline_s / 2),
+        transport=transport,
     )
     elector = LeaderElector(
         lease_client,
@@ -81,7 +86,12 @@ async def run_candidate(
         renews_optimistically=config.lease_renews_optimistically,
     )
     client = KubeClient(
-        net, server, user_agent=lease_name, timeout_s=config.client_timeout_s, may_write=elector.holds_lease
+        net,
+        server,
+        user_agent=lease_name,
+        timeout_s=config.client_timeout_s,
+        may_write=elector.holds_lease,
+        transport=transport,
     )
     events = EventRecorder(client, event_source, host=host)
     candidate = make(client, events)
@@ -101,6 +111,8 @@ async def run_candidate(
     async with trio.open_nursery() as nursery:
         await nursery.start(_serve_health, host, config, measure)
         task_status.started()
+        if transport is not None:
+            nursery.start_soon(transport.run)
         nursery.start_soon(events.run)
         nursery.start_soon(start_informers)
         await elector.run(candidate.lead)

@@ -9,9 +9,8 @@ load balancer that keeps them open. Plain requests end after `timeout_s`, and a 
 requested. The first task that notices can call `reset`, which ends every watch of this client. The hardened kubelet
 does so when its heartbeat fails.
 
-client-go has one HTTP/2 connection. It pings after 30 s of silence, and closes the connection 15 s later
-(apimachinery, ``util/net/http.go``). HTTP/1.1 has no ping. With `read_idle_s`, every watch asks the server to end it
-after that time. If the end is late by half that time, the client resets itself.
+With a `transport`, the client behaves as client-go does instead: all requests and watches share one HTTP/2 connection,
+which survives their failures. See `ha.kube.http2`.
 """
 
 from __future__ import annotations
@@ -20,15 +19,16 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from math import ceil, inf
+from math import ceil
 from typing import Any, Literal, NamedTuple, TypeAlias
 from urllib.parse import urlencode
 
 import orjson
 import trio
 
-from ha.http import Client, ConnectionLost, Response, StreamedResponse
+from ha.http import Client, ConnectionLost, Response
 from ha.kube.errors import ApiError
+from ha.kube.http2.transport import Transport
 from ha.kube.kinds import POD, SERVICE_ACCOUNT, TOKEN_REQUEST, Kind, Object
 from ha.metrics import Histogram, Metrics
 from ha.world import Address, Dialler
@@ -66,7 +66,7 @@ class WatchEvent(NamedTuple):
 class Watch:
     """The events of one watch, in order, until the server ends the watch. An ERROR event raises ApiError."""
 
-    def __init__(self, response: StreamedResponse) -> None:
+    def __init__(self, response: AsyncIterator[bytes]) -> None:
         self._response = response
         self._buffer = bytearray()
 
@@ -104,15 +104,16 @@ class KubeClient:
         user_agent: str,
         timeout_s: float,
         may_write: Callable[[], bool] = lambda: True,
-        read_idle_s: float | None = None,
+        transport: Transport | None = None,
     ) -> None:
         self.server = server
         self._net = net
         self._timeout_s = timeout_s
         self._may_write = may_write
-        self._read_idle_s = read_idle_s
+        self._transport = transport
         self._headers = {"user-agent": user_agent, "accept": _JSON}
         self._http = Client(net, server, headers=self._headers, max_idle=_IDLE_MAX)
+        self._request_headers = self._headers if transport else {}  # a transport is shared, so it has no headers
         self._watches: set[trio.CancelScope] = set()
         self.responses: Counter[tuple[str, int]] = Counter()
         """By method and status."""
@@ -261,9 +262,8 @@ class KubeClient:
         timeout_s: float,
     ) -> AsyncIterator[Watch]:
         """Watch changes after a resource version, for at most `timeout_s` (rounded up to whole seconds)."""
-        idle_s = self._read_idle_s
-        seconds = max(1, ceil(min(timeout_s, idle_s or inf)))
-        deadline_s = trio.current_time() + seconds + (idle_s / 2 if idle_s else self._timeout_s + _WATCH_SLACK_S)
+        seconds = max(1, ceil(timeout_s))
+        deadline_s = trio.current_time() + seconds + self._timeout_s + _WATCH_SLACK_S
         query = {
             "watch": "true",
             "allowWatchBookmarks": "true",
@@ -273,10 +273,11 @@ class KubeClient:
             "fieldSelector": field_selector,
         }
         target = _with_query(kind.path(namespace), query)
+        http, headers = self._transport or self._http, self._request_headers
         with trio.move_on_at(deadline_s) as scope:
             self._watches.add(scope)
             try:
-                async with self._http.stream("GET", target, connect_timeout_s=self._timeout_s) as response:
+                async with http.stream("GET", target, headers=headers, connect_timeout_s=self._timeout_s) as response:
                     self.responses["GET", response.status] += 1
                     if response.status != 200:
                         raise _error(response.status, await response.read())
@@ -284,8 +285,6 @@ class KubeClient:
             finally:
                 self._watches.discard(scope)
         if scope.cancelled_caught:
-            if idle_s and trio.current_time() >= deadline_s:
-                await self.reset()
             raise ConnectionLost(f"watch of {kind.plural} at {self.server}: silent beyond its timeout, or reset")
 
     async def _call(
@@ -300,11 +299,11 @@ class KubeClient:
         if method != "GET" and not self._may_write():
             raise FencedError(f"{method} {path}: the lease that permits it was not renewed in time")
         begun_s = trio.current_time()
-        response: Response = await self._http.request(
+        response: Response = await (self._transport or self._http).request(
             method,
             _with_query(path, query) if query else path,
             body=b"" if body is None else orjson.dumps(body),
-            headers={} if body is None else {"content-type": content_type},
+            headers=self._request_headers if body is None else {**self._request_headers, "content-type": content_type},
             timeout_s=self._timeout_s,
         )
         self.responses[method, response.status] += 1

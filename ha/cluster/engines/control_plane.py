@@ -11,6 +11,8 @@ from ha.controlplane import apiserver, cloud_controller_manager, controller_mana
 from ha.etcd.connections import Keepalive
 from ha.etcd.round_robin import READ_TIMEOUT_S
 from ha.kube.client import KubeClient
+from ha.kube.http2.transport import READ_IDLE_S
+from ha.spec import Topology
 from ha.spec.flags import api_server_number, shutdown_delay_s
 from ha.spec.timings import Timings, nearest_preset, stops_gracefully, time_factor
 from ha.system.engine import Engine, Launch
@@ -51,6 +53,11 @@ class ControlPlane(Engine["Plan"]):
 def time_scale(timings: Timings) -> float:
     """Return the factor for durations that are constants in upstream's programs."""
     return time_factor("upstream", nearest_preset(timings))
+
+
+def component_read_idle_s(topology: Topology) -> float | None:
+    """Return the silence after which a component pings its API server. None: it does not keep its connection."""
+    return None if topology.is_hardened else READ_IDLE_S * time_scale(topology.timings)
 
 
 def etcd_servers(plan: Plan, node: str) -> list[Address]:
@@ -111,6 +118,7 @@ def _candidate(plan: Plan, node: str, component: str) -> dict[str, Any]:
         "lease_renew_deadline_s": timings.lease_renew_deadline,
         "lease_retry_period_s": timings.lease_retry_period,
         "lease_renews_optimistically": not is_hardened,
+        "read_idle_s": component_read_idle_s(plan.topology),
         # Upstream's components set no timeout, so the API server's applies.
         "client_timeout_s": timings.client_timeout if is_hardened else READ_TIMEOUT_S * time_scale(timings),
     }

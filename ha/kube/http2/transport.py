@@ -168,6 +168,13 @@ class Transport:
                 await connection.run()
 
 
+def kept_transport(
+    net: Network, server: Address, tls: Credentials | None, read_idle_s: float | None
+) -> Transport | None:
+    """Return the transport of a component. None without `read_idle_s`: it uses a pool of HTTP/1.1 connections."""
+    return None if read_idle_s is None else Transport(net, server, tls=tls, read_idle_s=read_idle_s)
+
+
 def _retry_after_s(method: str, response: Exchange) -> float:
     """Return infinity for a response that is final."""
     seconds = response.headers.get("retry-after", "")

@@ -57,4 +57,4 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     container_backoff_max_s: float = 300.0
     client_timeout_s: float = 2.0
     read_idle_s: float | None = None
-    """See `KubeClient`. None: a failed heartbeat ends the watches instead, and times out sooner."""
+    """See `ha.kube.http2`. None: HTTP/1.1. A heartbeat then times out sooner, and its failure ends the watches."""

@@ -1,11 +1,12 @@
 """The node's heartbeat: renews its Lease in the namespace kube-node-lease (KEP-589).
 
-A heartbeat must succeed whenever any API server is available. So it has its own client, every attempt has a timeout,
-and after a failure the next attempt opens a new connection. The old one may lead to a paused API server behind the
-load balancer. The hardened kubelet then also resets its other client, whose watches may hang on the same server.
+Upstream's kubelet sends everything over one HTTP/2 connection. Its heartbeats stay on a paused API server until a ping
+fails (45 s), and on an API server without etcd until that server shuts down. After a failure it closes only idle
+connections, and its watches keep that one busy. It tries an update five times without a pause, then reads the Lease
+with a back-off (component-helpers, ``apimachinery/lease/controller.go``).
 
-Deviation: upstream's kubelet sends everything over one HTTP/2 connection. Its heartbeats stay on a paused API server
-until a ping fails (45 s), and on an API server without etcd until that server exits.
+The hardened kubelet renews whenever any API server is available. After a failure, its next attempt opens a new
+connection. It then also resets its other client, whose watches may hang on the same server.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from ha.world import Host
 
 _NAMESPACE = "kube-node-lease"
 _RETRY_MIN_S = 0.2
+_UPDATES = 5
 _JITTER = 0.04
 
 
@@ -52,6 +54,7 @@ class NodeLease:
         self._duration_s = config.node_lease_duration_s
         self._renew_s = config.node_lease_renew_s
         self._on_connection_failure = on_connection_failure
+        self._updates = 1 if config.read_idle_s is None else _UPDATES
         self._lease: Object | None = None
 
     async def run(self) -> None:
@@ -69,9 +72,8 @@ class NodeLease:
         try:
             await self._renew()
         except (ApiError, HttpError) as error:
-            self.failures += 1
+            self._note_failure(error)
             self._lease = None
-            self._host.log("node lease not renewed", error=str(error))
             await self._client.reset()
             if isinstance(error, HttpError) and self._on_connection_failure is not None:
                 await self._on_connection_failure()
@@ -85,7 +87,21 @@ class NodeLease:
         if self._lease is None:
             self._lease = await self._client.create(LEASE, self._body(None), _NAMESPACE)
         else:
-            self._lease = await self._client.update(LEASE, self._body(self._lease))
+            self._lease = await self._update(self._lease)
+
+    async def _update(self, lease: Object) -> Object:
+        for _ in range(self._updates - 1):
+            try:
+                return await self._client.update(LEASE, self._body(lease))
+            except (ApiError, HttpError) as error:
+                self._note_failure(error)
+                if isinstance(error, ApiError) and error.status == 409:
+                    lease = await self._get() or lease
+        return await self._client.update(LEASE, self._body(lease))
+
+    def _note_failure(self, error: Exception) -> None:
+        self.failures += 1
+        self._host.log("node lease not renewed", error=str(error))
 
     async def _get(self) -> Object | None:
         try:

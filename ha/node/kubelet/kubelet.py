@@ -18,6 +18,7 @@ from ha.kube.client import KubeClient, add_client_metrics
 from ha.kube.component_access import restricted
 from ha.kube.errors import ApiError
 from ha.kube.events import EventRecorder
+from ha.kube.http2.transport import kept_transport
 from ha.kube.informer import Informer
 from ha.kube.kinds import POD, Kind, Object
 from ha.kube.meta import object_key
@@ -56,12 +57,12 @@ class _ApiParts:
 
     def __init__(self, kubelet: Kubelet, host: Host, config: Config, server: Address) -> None:
         net, timeout_s = with_tls(host.net, config.tls), config.client_timeout_s
-        self.client = client = KubeClient(
-            net, server, user_agent="kubelet", timeout_s=timeout_s, read_idle_s=config.read_idle_s
+        self._transport = transport = kept_transport(host.net, server, config.tls, config.read_idle_s)
+        self.client = client = KubeClient(net, server, user_agent="kubelet", timeout_s=timeout_s, transport=transport)
+        heartbeat_s = config.node_status_update_s if transport else min(timeout_s, config.node_lease_renew_s)
+        self._lease_client = KubeClient(
+            net, server, user_agent="kubelet/heartbeat", timeout_s=heartbeat_s, transport=transport
         )
-        has_pings = config.read_idle_s is not None
-        heartbeat_s = config.node_status_update_s if has_pings else min(timeout_s, config.node_lease_renew_s)
-        self._lease_client = KubeClient(net, server, user_agent="kubelet/heartbeat", timeout_s=heartbeat_s)
         self.pods = Informer(
             client,
             POD,
@@ -76,7 +77,7 @@ class _ApiParts:
             config,
             host=host,
             node=lambda: self.registration.node,
-            on_connection_failure=None if has_pings else client.reset,
+            on_connection_failure=None if transport else client.reset,
         )
         self.events = EventRecorder(client, "kubelet", host=host)
         self.status_manager = StatusManager(client, self.pods, kubelet.static_pods, host=host)
@@ -93,6 +94,8 @@ class _ApiParts:
 
     async def run(self, kubelet: Kubelet) -> None:
         async with trio.open_nursery() as nursery:
+            if self._transport is not None:
+                nursery.start_soon(self._transport.run)
             nursery.start_soon(self.registration.run)
             await self.registration.registered.wait()  # only one task retries while the API servers start
             nursery.start_soon(self.lease.run)

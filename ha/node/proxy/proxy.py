@@ -16,6 +16,7 @@ import trio
 
 from ha import http
 from ha.kube.client import KubeClient, add_client_metrics
+from ha.kube.http2.transport import kept_transport
 from ha.kube.informer import Informer
 from ha.kube.kinds import ENDPOINT_SLICE, NODE, SERVICE, Object
 from ha.kube.meta import is_deleting, timestamp
@@ -49,7 +50,7 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """Retry interval after a failed update. After twice this time, the proxy reports itself unhealthy."""
     client_timeout_s: float = 2.0
     read_idle_s: float | None = None
-    """See `ha.kube.client`. None: a silent watch ends by its own timeout."""
+    """See `ha.kube.http2`. None: HTTP/1.1, where a silent watch ends by its own timeout."""
 
 
 async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -68,8 +69,9 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
 class Proxy:
     def __init__(self, host: Host, config: Config) -> None:
         net, server = with_tls(host.net, config.tls), Address.parse(config.api_server)
+        self._transport = kept_transport(host.net, server, config.tls, config.read_idle_s)
         self._client = client = KubeClient(
-            net, server, user_agent="kube-proxy", timeout_s=config.client_timeout_s, read_idle_s=config.read_idle_s
+            net, server, user_agent="kube-proxy", timeout_s=config.client_timeout_s, transport=self._transport
         )
         self._host = host
         self._config = config
@@ -90,6 +92,8 @@ class Proxy:
     async def run(self) -> None:
         """Forward connections until cancelled."""
         async with trio.open_nursery() as nursery:
+            if self._transport is not None:
+                nursery.start_soon(self._transport.run)
             await nursery.start(self._forwarder.run)
             nursery.start_soon(self._dns.run)
             for informer in (self._services, self._slices, self._nodes):

@@ -130,15 +130,3 @@ async def test_reset_ends_watches(
             await anext(events)
     assert trio.current_time() - began < 10
     assert (await client.list(NODE)).items == []
-
-
-async def test_read_idle_ends_a_silent_watch_as_a_failed_ping_does(
-    autojump_clock: MockClock, client: KubeClient, world: FakeWorld, api: FakeApi
-) -> None:
-    pinging = KubeClient(world.host("c").net, client.server, user_agent="test", timeout_s=2.0, read_idle_s=30.0)
-    began = trio.current_time()
-    with pytest.raises(ConnectionLost):  # noqa: PT012  (entering the watch cannot raise)
-        async with pinging.watch(NODE, resource_version=str(api.revision), timeout_s=300.0) as events:
-            await world.signal("api", "pause")
-            await anext(events)
-    assert trio.current_time() - began == pytest.approx(45)
