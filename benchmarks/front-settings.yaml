@@ -18,5 +18,5 @@ failures:
   - {title: Cut a follower from its peers, experiment: cut-follower-from-peers}
 workloads:
   - {type: create, clients: 48, rate: 100}
-  - {type: create, connection: kept, clients: 6, rate: 30}
+  - {type: create, connection: kept, clients: 12, rate: 60}
   - {type: register, clients: 12, rate: 25, keys: 10}

@@ -30,8 +30,8 @@ workloads:
   # Creations always succeed on a healthy cluster, so every gap between them is an outage.
   # With fewer clients, all of them would soon wait for a timeout, and the outage would seem longer.
   - {type: create, clients: 48, rate: 100}
-  # Clients in Go, two for each of three API servers.
-  - {type: create, connection: kept, clients: 6, rate: 30}
+  # Clients in Go, four for each of three API servers. With fewer requests, lucky streaks would split a degradation.
+  - {type: create, connection: kept, clients: 12, rate: 60}
   - {type: register, clients: 12, rate: 25, keys: 10}
   - {type: cached-read, clients: 10, rate: 20}
   - {type: service, rate: 20}
