@@ -8,10 +8,19 @@ programs: real
 rounds: 3
 hold: until-settled
 failures:
+  - {title: Lose one control plane, experiment: kill-control-plane}
+  - {title: Lose the etcd leader's machine, experiment: kill-etcd-leader}
+  - {title: Lose two control planes, experiment: lose-two-control-planes}
   - {title: Freeze an etcd follower's machine, experiment: freeze-follower}
-  - {title: A follower's machine goes silent, experiment: silence-follower}  # a machine without power is silent too
+  - {title: Freeze a control plane, experiment: freeze-control-plane, stacked: freeze-follower}
   - {title: Cut a follower from its peers, experiment: cut-follower-from-peers}
+  - {title: A follower's machine goes silent, experiment: silence-follower}
+  - {title: Lose the load balancer, experiment: lose-load-balancer}
 workloads:
   - {type: create, clients: 48, rate: 100}
-  - {type: create, connection: kept, clients: 6, rate: 30}
+  - {type: create, connection: kept, clients: 12, rate: 60}
   - {type: register, clients: 12, rate: 25, keys: 10}
+  - {type: cached-read, clients: 10, rate: 20}
+  - {type: service, rate: 20}
+  - {type: rollout, replicas: 1, rate: 1}
+  - {type: replacement, replicas: 2, rate: 1}

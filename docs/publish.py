@@ -46,7 +46,7 @@ WORK = ROOT / "runs" / "publish"
 RUNS: dict[str, dict[str, object]] = {
     MEASURED: {"programs": "real", "rounds": 3, "full_rounds": 3},
     SIMULATED: {"world": "sim", "timings": "upstream", "rounds": 3, "full_rounds": 3},
-    GO_CLIENTS: {"rounds": 1},
+    GO_CLIENTS: {},
     SETTINGS: {},
     FRONT: {},
     REMEDIES: {"rounds": 3},
