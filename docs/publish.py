@@ -29,15 +29,16 @@ from typing import get_args
 import msgspec
 import yaml
 
-from ha.bench.comparison import complete_rounds
 from ha.cli.errors import INTERRUPTED
+from ha.compare.comparison import complete_rounds
+from ha.compare.report import comparison
 from ha.experiment import environment
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
 from ha.history.result import Result
 from ha.manual import questions
 from ha.manual.comparison import FRONT, GO_CLIENTS, MEASURED, RECORDED, REMEDIES, REPAIRS, SETTINGS, SIMULATED
-from ha.report import benchmark, comparison
+from ha.report import benchmark
 from ha.spec.vocabulary import MutantName
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -1,5 +1,7 @@
 """A highly available cluster on one machine, a failure, and a checked verdict."""
 
+from ha import moved  # noqa: F401  (it registers the module paths of earlier releases)
+
 __version__ = "0.3.0"
 
 # The Python API. Every process of a cluster imports this package, so a name is imported when it is first used.

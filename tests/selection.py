@@ -33,7 +33,7 @@ _PROGRAM = (
     "tests/e2e/cli/test_run_simulated.py",
     "tests/e2e/clients/",
     "tests/e2e/cluster/",
-    "tests/e2e/etcd/",
+    "tests/e2e/model/etcd/",
     "tests/e2e/test_docs.py",
     "tests/simulation/test_replay.py::test_kubectl",
 )

@@ -12,13 +12,13 @@ from itertools import count
 
 import trio
 
-from ha import metrics
-from ha.bench.clusters import RunningCluster, run_steps, running_cluster, versions_of
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
+from ha.compare.clusters import RunningCluster, run_steps, running_cluster, versions_of
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, row
 from ha.concurrency import gather
 from ha.http import Client
-from ha.kube.client import KubeClient
-from ha.kube.kinds import CONFIG_MAP
+from ha.model import metrics
+from ha.model.kube.client import KubeClient
+from ha.model.kube.kinds import CONFIG_MAP
 from ha.spec.benchmarks import Api
 
 _READS, _WRITES, _EVENTS = _CASES = ("cached reads", "writes", "watch events")

@@ -12,7 +12,7 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from ha.bench.clusters import (
+from ha.compare.clusters import (
     OURS,
     WITH_ETCD,
     missing_reference,
@@ -22,7 +22,7 @@ from ha.bench.clusters import (
     sides,
     versions_of,
 )
-from ha.bench.measure import Measure, Measured, Session, rotated, row
+from ha.compare.measure import Measure, Measured, Session, rotated, row
 from ha.history import Event, MemberSample, NodeCondition, ReadyChange
 from ha.history.benchmark import FigureTable
 from ha.spec import Topology

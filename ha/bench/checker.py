@@ -21,9 +21,9 @@ import msgspec
 
 from ha.bench import list_histories
 from ha.bench.histories import SHAPE, as_calls, as_columns
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
 from ha.check import linearizability, transactions
 from ha.check.linearizability import values
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, row
 from ha.history.benchmark import FigureTable, Row
 from ha.spec import CheckerCase, CheckerSpeed
 

@@ -18,7 +18,7 @@ from typing import Self
 import httptools
 import trio
 
-from ha.bench.measure import CannotMeasureError
+from ha.compare.measure import CannotMeasureError
 from ha.world import Address
 
 _TIMEOUT_S = 10.0

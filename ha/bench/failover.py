@@ -19,13 +19,13 @@ from statistics import median, quantiles
 import msgspec
 import trio
 
-from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.compare.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.concurrency import background
-from ha.etcd.api import PutRequest
 from ha.experiment import environment
 from ha.history.benchmark import FigureTable
 from ha.http import Client, HttpError
+from ha.model.etcd.api import PutRequest
 from ha.spec.benchmarks import Failover, FailoverCase
 from ha.world import Random
 

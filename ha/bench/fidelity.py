@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from ha.bench.agreement import BAD_WRITES, UNTIL_REPAIR, Cell, cells
-from ha.bench.comparison import compare
-from ha.bench.measure import Measure, Measured, Session, row
+from ha.compare.comparison import compare
+from ha.compare.measure import Measure, Measured, Session, row
 from ha.history.benchmark import FigureTable
 from ha.history.comparison import KEPT_WRITE, ComparisonResult
 from ha.spec.comparison import Comparison

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from ha.bench.measure import CannotMeasureError
+from ha.compare.measure import CannotMeasureError
 from ha.world import Address
 from ha.world.real.resource_usage import children_cpu_s
 

@@ -15,8 +15,8 @@ from typing import Any
 import msgspec
 import trio
 
-from ha.node.kubelet.config import Config as KubeletConfig
-from ha.node.kubelet.kubelet import Kubelet
+from ha.model.node.kubelet.config import Config as KubeletConfig
+from ha.model.node.kubelet.kubelet import Kubelet
 from ha.world import (
     Host,
     Processes,

@@ -22,9 +22,9 @@ import trio
 
 from ha.bench.backend import Config
 from ha.bench.closed_loop import ClosedLoop, in_thread
-from ha.bench.clusters import run_steps
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.cluster.plan import PROGRAMS, Plan, plan
+from ha.compare.clusters import run_steps
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.experiment import environment, worlds
 from ha.history.benchmark import FigureTable
 from ha.spec import Topology

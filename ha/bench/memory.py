@@ -17,7 +17,7 @@ from statistics import mean, median
 
 import trio
 
-from ha.bench.clusters import (
+from ha.compare.clusters import (
     OURS,
     WITH_ETCD,
     RunningCluster,
@@ -28,12 +28,12 @@ from ha.bench.clusters import (
     sides,
     versions_of,
 )
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.history.benchmark import FigureTable
 from ha.http import HttpError
-from ha.kube.client import KubeClient
-from ha.kube.errors import ApiError
-from ha.kube.kinds import CONFIG_MAP
+from ha.model.kube.client import KubeClient
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import CONFIG_MAP
 from ha.spec import Topology
 from ha.spec.benchmarks import Memory, RealMemory
 from ha.spec.engines import engine_of

@@ -20,8 +20,8 @@ from typing import cast, get_args
 import msgspec
 from msgspec.structs import replace
 
-from ha.bench.measure import Measure, Measured, Session, row
-from ha.bench.pool import process_pool
+from ha.compare.measure import Measure, Measured, Session, row
+from ha.compare.pool import process_pool
 from ha.fuzz import tree, trial
 from ha.fuzz.cases import draw_root
 from ha.fuzz.frontier import Frontier

@@ -1,4 +1,4 @@
-"""Scores the search by a random sample of generated bugs (`ha.mutants.generated`), and by the branches it reaches.
+"""Scores the search by a random sample of generated bugs (`mutants.generated`), and by the branches it reaches.
 
 The sample takes the same number from each part, because the controllers would otherwise outnumber all the rest. Each
 search is that of ``ha fuzz`` on one core, with either behaviour. A crash of the simulation counts as found.
@@ -13,12 +13,12 @@ from statistics import median
 
 import msgspec
 
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
 from ha.bench.mutants import Search, Task, search_trees
-from ha.bench.pool import call_in_fork, process_pool
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, row
+from ha.compare.pool import call_in_fork, process_pool
 from ha.fuzz.tasks import Space
 from ha.history.benchmark import FigureTable
-from ha.mutants.generated import PARTS, mutated, mutations, traced
+from ha.selftest.mutants.generated import PARTS, mutated, mutations, traced
 from ha.spec.mutation_benchmark import Mutations
 from ha.world import Random
 

@@ -23,7 +23,7 @@ from typing import NoReturn
 
 import msgspec
 
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.history.benchmark import Row
 from ha.spec.durations import format_duration
 from ha.spec.network_benchmark import NetworkBenchmark

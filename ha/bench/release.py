@@ -21,7 +21,7 @@ from tempfile import TemporaryDirectory, TemporaryFile
 
 import msgspec
 
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.fuzz.tasks import CYCLE
 from ha.history.benchmark import FigureTable, Row
 from ha.spec.problems import Problem, SpecError

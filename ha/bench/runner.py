@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from ha.bench.measure import InterruptedBenchmarkError, Keep, Listener, Measure, Session
+from ha.compare.measure import InterruptedBenchmarkError, Keep, Listener, Measure, Session
 from ha.experiment import environment
 from ha.history.benchmark import BenchmarkResult
 from ha.spec import Benchmark

@@ -20,7 +20,7 @@ _INTERVAL_S = 0.004
 
 
 def _package(frame: FrameType | None) -> str:
-    """Return ``ha.raft``, ``trio``, or ``imports`` for everything that runs during an import."""
+    """Return ``ha.model.raft``, ``trio``, or ``imports`` for everything that runs during an import."""
     found = ""
     while frame is not None:
         if frame.f_code.co_filename.startswith("<frozen importlib"):

@@ -19,17 +19,17 @@ import numpy as np
 import trio
 
 from ha.bench import hollow_nodes
-from ha.bench.clusters import RunningCluster, missing_reference, run_steps, running_cluster, sides, versions_of
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.cluster.ports import METRICS
+from ha.compare.clusters import RunningCluster, missing_reference, run_steps, running_cluster, sides, versions_of
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.concurrency import background
 from ha.history.benchmark import FigureTable
 from ha.http import HttpError
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition_status
-from ha.kube.errors import ApiError
-from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, NODE, Object
-from ha.node.kubelet.config import Config as KubeletConfig
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition_status
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import CONFIG_MAP, DEPLOYMENT, NODE, Object
+from ha.model.node.kubelet.config import Config as KubeletConfig
 from ha.spec import Topology
 from ha.spec.scale_benchmark import Scale, ScaleCase
 

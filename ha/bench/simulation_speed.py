@@ -19,8 +19,8 @@ import msgspec
 import trio
 from trio._core._mock_clock import MockClock  # `trio.testing` would import pytest
 
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, row
 from ha.cluster.system import KUBERNETES
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, row
 from ha.experiment.simulation import HungError, run_scenario
 from ha.history import Event, Operation, PhaseEvent
 from ha.history.benchmark import FigureTable

@@ -21,13 +21,13 @@ import msgspec
 import trio
 
 from ha.bench import busy, h2load
-from ha.bench.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
-from ha.bench.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
-from ha.etcd.api import CompactionRequest, PutRequest, RangeRequest
-from ha.etcd.messages import MESSAGES
+from ha.compare.clusters import RunningCluster, run_steps, running_cluster, with_real_etcd
+from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.experiment import environment
 from ha.history.benchmark import FigureTable
 from ha.http import Client, HttpError
+from ha.model.etcd.api import CompactionRequest, PutRequest, RangeRequest
+from ha.model.etcd.messages import MESSAGES
 from ha.spec import StoreThroughput, Topology
 from ha.spec.benchmarks import StoreOperation, ThroughputCase
 from ha.world import Address, Random

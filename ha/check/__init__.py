@@ -23,5 +23,3 @@ Measurements and verdicts:
 * `claims`, `verdict`: the expectations of the experiment, and the verdict of a run.
 * `recorded_history`: the verdict on a recorded history of any tool.
 """
-
-import ha.moved  # noqa: F401  (it keeps the old names of modules importable)

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import msgspec
 
-from ha.bench.measure import CannotMeasureError
 from ha.bench.programs import with_programs
 from ha.cli import errors
 from ha.cli.console import progress_console, show
@@ -20,7 +19,8 @@ from ha.cli.notes import comparison_notes
 from ha.cli.repeat import command
 from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
 from ha.cli.topology_options import topology_options, topology_words
-from ha.report import comparison
+from ha.compare.measure import CannotMeasureError
+from ha.compare.report import comparison
 from ha.report.progress import BenchmarkProgress
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
@@ -76,10 +76,11 @@ def _with_options(arguments: argparse.Namespace) -> Comparison:
 def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path, repeat: str) -> int:
     """Run a comparison, write its files into `target`, and print its tables. Returns the exit code."""
     # These take a third of a second to import, so bad input is reported first.
-    from ha.bench.comparison import compare as measure  # noqa: PLC0415
-    from ha.bench.remote import NoWorkersError  # noqa: PLC0415
+    from ha.compare.comparison import compare as measure  # noqa: PLC0415
+    from ha.compare.remote import NoWorkersError  # noqa: PLC0415
+    from ha.compare.report import page as comparison_page  # noqa: PLC0415
     from ha.fuzz.dask import ClusterError  # noqa: PLC0415
-    from ha.report import comparison_page, directory  # noqa: PLC0415
+    from ha.report import directory  # noqa: PLC0415
 
     if spec.of_systems:
         _write_scenarios(spec, target)

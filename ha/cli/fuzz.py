@@ -23,8 +23,8 @@ from ha.fuzz.dask import ClusterError, cluster
 from ha.fuzz.search import Failure, Limits, Tally, search
 from ha.fuzz.tasks import CYCLE, Space
 from ha.fuzz.workers import WorkerLostError, Workers, processes
-from ha.mutants import registry
 from ha.report.fuzz import SearchProgress, steps_section, summary
+from ha.selftest.mutants import registry
 from ha.spec import Scenario, Topology
 from ha.spec.catalogue import resolve
 from ha.spec.document import Document

@@ -27,7 +27,7 @@ from ha.http import Client, HttpError, Request, Response
 from ha.http.encoding import encode_response
 from ha.http.messages import Limits
 from ha.http.parsing import RequestReader
-from ha.kube.errors import ApiError, bad_request
+from ha.model.kube.errors import ApiError, bad_request
 from ha.spec import Topology
 from ha.world import Address
 from ha.world.sim import SimWorld

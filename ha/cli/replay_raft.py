@@ -11,9 +11,9 @@ from itertools import groupby
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from ha.etcd.data_directory import JOURNAL_DIRECTORY
-from ha.raft import JournalCorruptError
-from ha.raft.records import Kind, read_batches, read_records
+from ha.model.etcd.data_directory import JOURNAL_DIRECTORY
+from ha.model.raft import JournalCorruptError
+from ha.model.raft.records import Kind, read_batches, read_records
 from ha.report.terminal import plain_table
 from ha.spec import Topology
 from ha.spec.engines import engine_of

@@ -17,11 +17,13 @@ from ha.cli.console import show, show_summary
 from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.run_directory import RUNS
+from ha.compare.report import comparison
+from ha.compare.report import page as comparison_page
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
 from ha.history.formats.format import as_utf8
 from ha.live import replay
-from ha.report import benchmark, comparison, comparison_page
+from ha.report import benchmark
 from ha.report.directory import REPORT, RESULT, AbortedRunError, RunDirectoryError, load, write
 
 T = TypeVar("T", BenchmarkResult, ComparisonResult)

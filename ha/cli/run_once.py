@@ -106,7 +106,7 @@ def _distribute(
     start: Callable[[int], None],
     finished: Callable[[int, Run | CommandError], None],
 ) -> None:
-    from ha.bench import remote  # noqa: PLC0415  (a single run does not need it)
+    from ha.compare import remote  # noqa: PLC0415  (a single run does not need it)
     from ha.fuzz.dask import ClusterError  # noqa: PLC0415
     from ha.fuzz.workers import WorkerLostError  # noqa: PLC0415
 

@@ -26,12 +26,12 @@ from ha.cluster.cluster_state import ClusterState
 from ha.cluster.ports import KUBE_PROXY, LOAD_BALANCER_STATS
 from ha.cluster.view import MemberStatus, fetch, leader_of, member_status
 from ha.concurrency import gather
-from ha.etcd import REFUSED, SERVING
 from ha.history.result import NodeRecord
 from ha.http import Client, HttpError
-from ha.kube.client import KubeClient
-from ha.kube.errors import ApiError
-from ha.kube.kinds import NODE
+from ha.model.etcd import REFUSED, SERVING
+from ha.model.kube.client import KubeClient
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import NODE
 from ha.report.membership import REMOVED
 from ha.report.observed import holders_text
 from ha.report.quorum import alarm_text, quorum_loss

@@ -29,7 +29,7 @@ from ha.cluster.cluster_state import ClusterState
 from ha.concurrency import background
 from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
-from ha.metrics import parse
+from ha.model.metrics import parse
 from ha.report.text import degraded_share, seconds
 from ha.spec.engines import engine_of
 from ha.system.state import SystemState

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ha.cluster.manifests import PROXY_DAEMON_SET
-from ha.kube.client import KubeClient
-from ha.kube.errors import ApiError
-from ha.kube.kinds import CLUSTER_ROLE, CLUSTER_ROLE_BINDING, DAEMON_SET, NODE, STORAGE_CLASS, Kind, Object
-from ha.kube.volumes import STANDARD_CLASS
+from ha.model.kube.client import KubeClient
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import CLUSTER_ROLE, CLUSTER_ROLE_BINDING, DAEMON_SET, NODE, STORAGE_CLASS, Kind, Object
+from ha.model.kube.volumes import STANDARD_CLASS
 
 if TYPE_CHECKING:
     from ha.cluster.plan import Plan

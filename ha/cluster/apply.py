@@ -11,10 +11,10 @@ from collections.abc import Callable, Sequence
 import trio
 
 from ha.http import HttpError
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition, condition_status
-from ha.kube.errors import ApiError
-from ha.kube.kinds import Kind, Object
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition, condition_status
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import Kind, Object
 from ha.spec.manifests import Manifest
 from ha.spec.problems import SpecError, nearest
 from ha.system import NotReadyError

@@ -19,16 +19,16 @@ from ha.cluster.down import PROBE_KEY
 from ha.cluster.final import LIMIT_S
 from ha.cluster.plan import Plan
 from ha.cluster.workloads.deployment import manifest
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError
 from ha.history import CanarySample, RedundancySample
 from ha.http import HttpError
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition, condition_status
-from ha.kube.errors import ApiError, Tolerating
-from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, NAMESPACE, NODE, POD, Object
-from ha.kube.meta import name_of
-from ha.kube.taints import NOT_READY, UNREACHABLE, UNSCHEDULABLE, find_untolerated_taint
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition, condition_status
+from ha.model.kube.errors import ApiError, Tolerating
+from ha.model.kube.kinds import CONFIG_MAP, DEPLOYMENT, NAMESPACE, NODE, POD, Object
+from ha.model.kube.meta import name_of
+from ha.model.kube.taints import NOT_READY, UNREACHABLE, UNSCHEDULABLE, find_untolerated_taint
 from ha.spec import Expect
 from ha.spec.expect import CONTROLLERS, PARTS
 from ha.world import Host

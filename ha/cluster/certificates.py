@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ha.cluster.ports import ETCD_CLIENT, LOAD_BALANCER_STATS, METRICS
-from ha.kube.component_access import ADMINISTRATORS, API_SERVER
+from ha.model.kube.component_access import ADMINISTRATORS, API_SERVER
 from ha.spec import Topology
 from ha.spec.engines import engine_of
 from ha.world import Authority, Credentials, Identity, World

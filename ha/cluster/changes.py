@@ -16,10 +16,10 @@ import trio
 from ha.cluster.membership import MemberQueries, members_change, with_members
 from ha.cluster.plan import KUBELET, Plan
 from ha.concurrency import gather
-from ha.etcd.api import Member
 from ha.history import MembersChange
 from ha.history.result import NodeRecord
-from ha.node import kubelet
+from ha.model.etcd.api import Member
+from ha.model.node import kubelet
 from ha.spec.engines import engine_of
 from ha.spec.timings import grace_period_s, stops_gracefully
 from ha.system import NodePlan, Supervisor

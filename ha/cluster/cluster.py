@@ -35,16 +35,16 @@ from ha.cluster.steps.store import RestoreTool, SavedSnapshot
 from ha.cluster.view import View, fetch, is_api_server_ready, member_status
 from ha.cluster.workloads import drivers
 from ha.concurrency import background
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError
 from ha.experiment.failures import unwrapped_errors
 from ha.history import BackendChange, Event, Operation, ReadyChange, Rollback
 from ha.http import Client, HttpError
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition_status
-from ha.kube.errors import ApiError
-from ha.kube.kinds import CONFIG_MAP, NODE, Object
-from ha.kube.taints import UNINITIALIZED, has_taint
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition_status
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import CONFIG_MAP, NODE, Object
+from ha.model.kube.taints import UNINITIALIZED, has_taint
 from ha.spec import Experiment, Step, Topology
 from ha.spec.expect import CLUSTER
 from ha.spec.faults import FAULT_KINDS

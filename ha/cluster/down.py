@@ -9,15 +9,15 @@ from itertools import cycle, islice
 from ha.cluster.plan import Plan
 from ha.cluster.view import is_api_server_ready, member_status
 from ha.concurrency import gather
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError
 from ha.history import RedundancySample
 from ha.http import Client, HttpError
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition_status
-from ha.kube.errors import ApiError
-from ha.kube.kinds import CONFIG_MAP, NODE
-from ha.kube.meta import name_of
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition_status
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import CONFIG_MAP, NODE
+from ha.model.kube.meta import name_of
 from ha.spec.expect import CLUSTER, PARTS
 from ha.spec.vocabulary import Part
 from ha.world import Address, Host

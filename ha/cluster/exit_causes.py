@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from ha import etcd
 from ha.check.exits import FAILED_PROBE, LOST_LEASE, NO_API_SERVER, NO_ETCD, REMOVED
+from ha.model import etcd
 from ha.world import ProcessExit, World
 
 _LOST_LEASE = re.compile(r"LostLeaseError|FencedError|[Ll]eaderelection lost")

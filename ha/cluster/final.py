@@ -16,7 +16,6 @@ from ha.check.kubernetes.abandoned import GRACE_S
 from ha.cluster.plan import Plan
 from ha.cluster.view import View
 from ha.cluster.workloads.configmaps import NAMESPACE
-from ha.etcd.api import HashResult
 from ha.history import (
     CacheSample,
     DeploymentSample,
@@ -28,11 +27,12 @@ from ha.history import (
     PodsRunning,
 )
 from ha.http import HttpError
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition_status
-from ha.kube.errors import ApiError, Tolerating
-from ha.kube.kinds import CONFIG_MAP, DEPLOYMENT, ENDPOINT_SLICE, ENDPOINTS, NODE, POD, Object
-from ha.kube.meta import is_deleting, labels_of, name_of
+from ha.model.etcd.api import HashResult
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition_status
+from ha.model.kube.errors import ApiError, Tolerating
+from ha.model.kube.kinds import CONFIG_MAP, DEPLOYMENT, ENDPOINT_SLICE, ENDPOINTS, NODE, POD, Object
+from ha.model.kube.meta import is_deleting, labels_of, name_of
 from ha.world import Address, Host, World
 
 LIMIT_S = 30.0

@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING, NoReturn
 
 from msgspec.structs import replace
 
-from ha.balancer import keepalived, lease, vrrp
-from ha.balancer.config import TIMEOUT_MIN_S
 from ha.cluster.engines.balancer import local_balancer
 from ha.cluster.engines.control_plane import time_scale
 from ha.cluster.ports import API_SERVER, LOAD_BALANCER_STATS, VRRP
 from ha.cluster.view import fetch, virtual_ip_holders
 from ha.history import Event, VirtualIpChange
 from ha.http import Client
+from ha.model.balancer import keepalived, lease, vrrp
+from ha.model.balancer.config import TIMEOUT_MIN_S
 from ha.spec import Topology
 from ha.spec.front_files import keepalived_files
 from ha.spec.keepalived import REQUEST_TIMEOUT_S, Track
@@ -36,9 +36,9 @@ if TYPE_CHECKING:
     from ha.cluster.plan import Plan
 
 PROGRAMS: Mapping[str, str] = {
-    "vrrp": "ha.balancer.vrrp:serve",
-    "keepalived": "ha.balancer.keepalived:serve",
-    "kube-vip": "ha.balancer.lease:serve",
+    "vrrp": "ha.model.balancer.vrrp:serve",
+    "keepalived": "ha.model.balancer.keepalived:serve",
+    "kube-vip": "ha.model.balancer.lease:serve",
 }
 _PROCESS = "virtual-ip"
 _HIGHEST_PRIORITY = 200

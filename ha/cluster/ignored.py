@@ -15,11 +15,11 @@ import trio
 
 from ha.cluster.plan import Plan
 from ha.history import IgnoredObject
-from ha.kube import kinds
-from ha.kube.client import KubeClient
-from ha.kube.informer import Informer
-from ha.kube.kinds import Kind, Object
-from ha.kube.meta import name_of
+from ha.model.kube import kinds
+from ha.model.kube.client import KubeClient
+from ha.model.kube.informer import Informer
+from ha.model.kube.kinds import Kind, Object
+from ha.model.kube.meta import name_of
 from ha.spec.engines import engine_of
 from ha.spec.manifests import read_manifests
 from ha.system import EventLog

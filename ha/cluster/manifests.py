@@ -4,7 +4,7 @@ kube-proxy is a DaemonSet, as with kubeadm. The API servers create it.
 
 The image of a container selects its program, and the variable HA_CONFIG holds the configuration. Only static pods may
 use these images, because the programs run outside of a container: ``ha/etcd-binary`` executes any file that its
-configuration names. `ha.node.images` declares the images for all Pods.
+configuration names. `ha.model.node.images` declares the images for all Pods.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ import msgspec
 import ha
 from ha.cluster.ports import KUBE_PROXY
 from ha.cluster.probes import probes
-from ha.node import proxy
-from ha.node.kubelet.config import Daemon
-from ha.node.kubelet.pods import CONFIG_VARIABLE
+from ha.model.node import proxy
+from ha.model.node.kubelet.config import Daemon
+from ha.model.node.kubelet.pods import CONFIG_VARIABLE
 from ha.spec.timings import grace_period_s
 from ha.system.engine import Launch
 
@@ -31,10 +31,10 @@ def images(programs: Mapping[str, str]) -> dict[str, str]:
     return {f"ha/{name}:{ha.__version__}": program for name, program in programs.items()}
 
 
-POD_IMAGES = images({"serve-hostname": "ha.node.serve_hostname:serve"})
+POD_IMAGES = images({"serve-hostname": "ha.model.node.serve_hostname:serve"})
 """Image to program, for all Pods."""
 _PROXY_IMAGE = f"ha/kube-proxy:{ha.__version__}"
-PROXY = "ha.node.proxy:serve"
+PROXY = "ha.model.node.proxy:serve"
 _PROXY_LABELS = {"k8s-app": "kube-proxy"}
 PROXY_DAEMON_SET = {
     "metadata": {"name": "kube-proxy", "labels": _PROXY_LABELS},

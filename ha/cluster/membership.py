@@ -18,10 +18,10 @@ from ha.cluster.engines.store import MemberSettings
 from ha.cluster.ports import API_SERVER, ETCD_CLIENT
 from ha.cluster.view import MemberStatus, fetch, member_status
 from ha.concurrency import gather
-from ha.etcd.api import Member
-from ha.etcd.responses import MembersResponse, decode_response
 from ha.history import MembersChange
 from ha.http import Client
+from ha.model.etcd.api import Member
+from ha.model.etcd.responses import MembersResponse, decode_response
 from ha.world import Address, Host
 
 if TYPE_CHECKING:

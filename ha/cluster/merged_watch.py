@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from collections import deque
 
-from ha.kube.informer import OnChange
-from ha.kube.kinds import Object
-from ha.kube.meta import object_key
-from ha.kube.workqueue import Key
+from ha.model.kube.informer import OnChange
+from ha.model.kube.kinds import Object
+from ha.model.kube.meta import object_key
+from ha.model.kube.workqueue import Key
 
 _REMEMBERED_DELETIONS = 10_000
 _REMEMBERED_VERSIONS = 10_000

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ha.cluster.certificates import FRONT_PROXY_CLIENT, METRICS_SERVER
-from ha.controlplane.cloud_controller_manager import MetricsServerConfig
 from ha.http import HttpError
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition
-from ha.kube.errors import ApiError
-from ha.kube.kinds import API_SERVICE, NODE_METRICS, SERVICE, Kind, Object
+from ha.model.controlplane.cloud_controller_manager import MetricsServerConfig
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import API_SERVICE, NODE_METRICS, SERVICE, Kind, Object
 from ha.spec.engines import engine_of
 from ha.system.start import poll_ready
 from ha.world import Host, Identity

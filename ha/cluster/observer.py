@@ -16,8 +16,6 @@ from typing import Literal
 
 import trio
 
-from ha.balancer import Statistics, Transition
-from ha.balancer.haproxy import BackendState
 from ha.cluster.canary import CANARY
 from ha.cluster.merged_watch import MergedWatch
 from ha.cluster.plan import Plan
@@ -46,13 +44,15 @@ from ha.history import (
     StaleConnections,
 )
 from ha.http import Client
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition_status
-from ha.kube.informer import Informer
-from ha.kube.kinds import LEASE, NODE, POD, POD_DISRUPTION_BUDGET, Object
-from ha.kube.meta import controller_of, is_deleting, labels_of, object_key, parse_time
-from ha.kube.quantity import parse_quantity
-from ha.kube.selectors import budget_selector
+from ha.model.balancer import Statistics, Transition
+from ha.model.balancer.haproxy import BackendState
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition_status
+from ha.model.kube.informer import Informer
+from ha.model.kube.kinds import LEASE, NODE, POD, POD_DISRUPTION_BUDGET, Object
+from ha.model.kube.meta import controller_of, is_deleting, labels_of, object_key, parse_time
+from ha.model.kube.quantity import parse_quantity
+from ha.model.kube.selectors import budget_selector
 from ha.world import Address, Host
 
 _TIMEOUT_S = 0.25

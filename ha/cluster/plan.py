@@ -21,15 +21,15 @@ from ha.cluster.engines.store import MemberSettings, Store
 from ha.cluster.ports import API_SERVER, ETCD_BEHIND_RELAY, ETCD_CLIENT, LOAD_BALANCER_STATS, LOCAL_BALANCER
 from ha.cluster.probes import probe_credentials
 from ha.history.result import NodeRecord
-from ha.node import kubelet
-from ha.node.kubelet.launch import COMMAND, STAND_IN
+from ha.model.node import kubelet
+from ha.model.node.kubelet.launch import COMMAND, STAND_IN
 from ha.spec import Role, Topology
 from ha.spec.engines import engine_of, real_engines
 from ha.system import NodePlan
 from ha.system.engine import Engine
 from ha.world import Address
 
-KUBELET = "ha.node.kubelet:serve"
+KUBELET = "ha.model.node.kubelet:serve"
 _STATIC_POD_ENGINES: list[Engine[Plan]] = [*STORES.values(), CONTROL_PLANES["embedded"]]
 STATIC_POD_IMAGES = manifests.images(dict(sorted(one for e in _STATIC_POD_ENGINES for one in e.programs.items())))
 """Image to program, for the cluster's static pods only."""

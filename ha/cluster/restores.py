@@ -9,10 +9,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ha.etcd.backup import Backup, decode_backup
-from ha.etcd.bolt import DamagedDatabaseError
-from ha.etcd.data_directory import DATA_DIRECTORY, JOURNAL_DIRECTORY, RESTORED_DATABASE
 from ha.history import Rollback
+from ha.model.etcd.backup import Backup, decode_backup
+from ha.model.etcd.bolt import DamagedDatabaseError
+from ha.model.etcd.data_directory import DATA_DIRECTORY, JOURNAL_DIRECTORY, RESTORED_DATABASE
 from ha.system import StepCall, StepFailedError
 from ha.world import Evidence
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 from ha.cluster.kubeconfig import kubeconfig
 from ha.cluster.ports import ETCD_CLIENT, ETCD_PEER
 from ha.cluster.restores import Restore
-from ha.etcd.data_directory import DATA_DIRECTORY
+from ha.model.etcd.data_directory import DATA_DIRECTORY
 from ha.system import StepCall
 from ha.system.protocols import Machine
 from ha.world import Address, url

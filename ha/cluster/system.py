@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from collections.abc import Callable, Collection, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
+from pkgutil import resolve_name
 
 from ha.cluster.binaries import find_binary, first_binary
 from ha.cluster.cluster import Cluster, plan_cluster
-from ha.cluster.hiccups import hiccups
-from ha.cluster.invariants import CHECKERS, has_monitors
-from ha.cluster.monitors import monitored
+from ha.cluster.invariants import CHECKERS
 from ha.cluster.plan import PROGRAMS
-from ha.cluster.rigs import run_rigs
-from ha.cluster.small_buffers import small_buffers
-from ha.mutants import planted
 from ha.spec import Experiment, Scenario, Topology
 from ha.spec.engines import engine_of
 from ha.system import Findings, System
@@ -53,21 +49,13 @@ class _Kubernetes:
     checkers = CHECKERS
     deploy = staticmethod(deploy)
 
-    @contextmanager
-    def instrument(self, scenario: Scenario, findings: Findings, random: Callable[[], Random]) -> Iterator[None]:
-        internals = scenario.experiment.internals
-        if "rigs" in internals and has_monitors(scenario):
-            with planted(scenario.mutant):
-                findings.violations += run_rigs(scenario.seed or 0)
-        with (
-            planted(scenario.mutant),
-            small_buffers(is_store_alone=scenario.topology.store_alone)
-            if "small-buffers" in internals
-            else nullcontext(),
-            hiccups(random) if "hiccups" in internals else nullcontext(),
-            monitored(findings, is_search=bool(scenario.branches)) if has_monitors(scenario) else nullcontext(),
-        ):
-            yield
+    def instrument(
+        self, scenario: Scenario, findings: Findings, random: Callable[[], Random]
+    ) -> AbstractContextManager[None]:
+        if not (scenario.experiment.internals or scenario.mutant):
+            return nullcontext()
+        instrument: Callable[..., AbstractContextManager[None]] = resolve_name("ha.selftest.instruments:instrument")
+        return instrument(scenario, findings, random)
 
 
 KUBERNETES: System = _Kubernetes()

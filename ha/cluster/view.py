@@ -11,13 +11,13 @@ import trio
 
 from ha.cluster.ports import ETCD_CLIENT
 from ha.concurrency import gather
-from ha.etcd.api import HashResult
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError
 from ha.http import Client, HttpError
-from ha.kube.client import KubeClient
-from ha.kube.errors import ApiError
-from ha.kube.kinds import LEASE
+from ha.model.etcd.api import HashResult
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError
+from ha.model.kube.client import KubeClient
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import LEASE
 from ha.spec.targets import Targets, cluster_selectors
 from ha.system import NoLeaderSeenError
 from ha.world import Address, Host, World

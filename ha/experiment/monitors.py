@@ -1,5 +1,5 @@
-"""The former place of `ha.cluster.monitors`."""
+"""The former place of `ha.selftest.monitors`."""
 
 from ha.aliases import aliases
 
-__getattr__ = aliases(__name__, {"ha.cluster.monitors": ["Findings", "RareState", "Sighting", "monitored"]})
+__getattr__ = aliases(__name__, {"ha.selftest.monitors": ["Findings", "RareState", "Sighting", "monitored"]})

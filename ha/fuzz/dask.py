@@ -1,4 +1,4 @@
-"""Runs calls on a Dask cluster: the tasks of a search, and the jobs of `ha.bench.remote`.
+"""Runs calls on a Dask cluster: the tasks of a search, and the jobs of `ha.compare.remote`.
 
 Dask's workers need the same version of this package. A simulation patches its whole process and forks it, which is
 unsafe with other threads. So each thread of a Dask worker passes its calls to a child process.

@@ -24,7 +24,6 @@ from typing import NamedTuple, get_args
 from msgspec.structs import replace
 
 from ha.chaos.injector import describe
-from ha.cluster.monitors import RareState, Sighting
 from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import BranchingSimulator
 from ha.fuzz import trial
@@ -35,6 +34,7 @@ from ha.fuzz.schedules import Schedules
 from ha.fuzz.shapes import unit_s
 from ha.fuzz.tasks import CaseResult, Finding, StepRecord, TreeResult
 from ha.history import FaultEvent
+from ha.selftest.monitors import RareState, Sighting
 from ha.world import Random
 
 _BUDGET, _BUDGET_WITH_REPAIR, _BUDGET_WITH_API = 10, 8, 5

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import get_args
 
-from ha.cluster.monitors import RareState
 from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import BranchingSimulator
 from ha.experiment.simulation import run_scenario
@@ -14,6 +13,7 @@ from ha.fuzz.paths import Path
 from ha.fuzz.tasks import CaseResult
 from ha.history import FaultEvent, StepEvent
 from ha.history.result import Run
+from ha.selftest.monitors import RareState
 from ha.spec import Checker
 
 WORST: Checker = "durability"

@@ -186,7 +186,7 @@ class MachinePairs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Reliability(msgspec.Struct, frozen=True, kw_only=True):
-    """How often machines that fail independently and equally often stop a topology. See `ha.bench.reliability`."""
+    """How often machines that fail independently and equally often stop a topology. See `ha.compare.reliability`."""
 
     topology: str
     group: str

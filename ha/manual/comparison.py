@@ -12,9 +12,24 @@ from statistics import median
 
 import msgspec
 
+from ha.compare.report import (
+    cells as comparison_cells,
+)
+from ha.compare.report import (
+    comparison,
+)
+from ha.compare.report import (
+    page as comparison_page,
+)
+from ha.compare.report import (
+    repairs as comparison_repairs,
+)
+from ha.compare.report import (
+    yearly as comparison_yearly,
+)
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import KEPT_WRITE, ComparedRow, ComparisonResult
-from ha.report import comparison, comparison_cells, comparison_page, comparison_repairs, comparison_yearly, text
+from ha.report import text
 
 MEASURED, SIMULATED, REMEDIES, REPAIRS = "real", "default-timings", "remedies", "repairs"
 GO_CLIENTS, SETTINGS, FRONT = "go-clients", "front-settings", "redundant-front"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ha.mutants import registry
+from ha.selftest.mutants import registry
 
 _PREFACE = """\
 Bugs that can be planted to test the checkers, in the simulated world only: `ha fuzz TOPOLOGY --mutant NAME`.

@@ -1,9 +1,9 @@
-"""Extract the schemas of the served kinds from the package ``kubernetes-validate`` into ``ha/kube/schemas.json``.
+"""Extract the schemas of the served kinds from the package ``kubernetes-validate`` into ``ha/model/kube/schemas.json``.
 
     uv run --with kubernetes-validate==1.37.0 python -m ha.manual.schemas
 
-Run it after a change of `ha.kube.kinds`. The package contains the OpenAPI definitions of Kubernetes 1.25 to 1.37 and
-takes 22 MB, so it is not a dependency. It rewrites them for its own validator; `_restore` undoes that.
+Run it after a change of `ha.model.kube.kinds`. The package contains the OpenAPI definitions of Kubernetes 1.25 to 1.37
+and takes 22 MB, so it is not a dependency. It rewrites them for its own validator; `_restore` undoes that.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ import json
 from pathlib import Path
 from typing import Any
 
-from ha.controlplane.apiserver.subresources import EVICTION, SCALE
-from ha.kube.kinds import KINDS, TOKEN_REQUEST
+from ha.model.controlplane.apiserver.subresources import EVICTION, SCALE
+from ha.model.kube.kinds import KINDS, TOKEN_REQUEST
 
 _KUBERNETES = "v1.32.0"
 """The version that the API server reports."""
@@ -74,4 +74,4 @@ def _compact(value: object) -> str:
 
 
 if __name__ == "__main__":
-    Path("ha/kube/schemas.json").write_text(extract(), encoding="utf-8")
+    Path("ha/model/kube/schemas.json").write_text(extract(), encoding="utf-8")

@@ -47,7 +47,7 @@ class EngineKind(NamedTuple):
     title: str
     program: Program | None = None
     has_own_raft: bool = False
-    """Whether its Raft is `ha.raft`'s own, which monitors and mutants reach into."""
+    """Whether its Raft is `ha.model.raft`'s own, which monitors and mutants reach into."""
     unlogged_moments: tuple[MomentName, ...] = ()
 
     @property

@@ -178,7 +178,7 @@ MutantName: TypeAlias = Literal[
     "watch-event-repeated",
     "watch-events-reordered",
 ]
-"""Implemented in `ha.mutants`."""
+"""Implemented in `ha.selftest.mutants`."""
 
 Direction: TypeAlias = Literal["both", "inbound", "outbound"]
 WorkloadType: TypeAlias = Literal[

@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import pytest
 
-from ha.raft.messages import Append, Appended, PreVote, Rejected, RequestVote, Vote
-from tests.unit.raft.schedules import ELECTION_S, HEARTBEAT_S, STEP_S, OurMember, Schedule, kind, led_by, numbered
+from ha.model.raft.messages import Append, Appended, PreVote, Rejected, RequestVote, Vote
+from tests.unit.model.raft.schedules import ELECTION_S, HEARTBEAT_S, STEP_S, OurMember, Schedule, kind, led_by, numbered
 
 
 def new_schedule(names: str = "ABC") -> Schedule:

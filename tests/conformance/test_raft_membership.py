@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ha.raft.messages import Append, RequestVote, Vote
-from tests.unit.raft.changes import join, request, voters
-from tests.unit.raft.schedules import ELECTION_S, OurMember, Schedule, led_by, numbered
+from ha.model.raft.messages import Append, RequestVote, Vote
+from tests.unit.model.raft.changes import join, request, voters
+from tests.unit.model.raft.schedules import ELECTION_S, OurMember, Schedule, led_by, numbered
 
 
 def with_learner(names: str = "ABC") -> Schedule:

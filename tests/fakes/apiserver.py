@@ -11,10 +11,10 @@ from typing import Any
 import orjson
 import trio
 
-from ha.cluster.rigs.store import FakeEtcd
-from ha.controlplane import apiserver
-from ha.etcd.machine import EtcdMachine
 from ha.http import Client, Response
+from ha.model.controlplane import apiserver
+from ha.model.etcd.machine import EtcdMachine
+from ha.selftest.rigs.store import FakeEtcd
 from ha.world import Address, with_tls
 from tests.fakes.world import FakeWorld
 

@@ -29,7 +29,7 @@ from h2.events import (
 )
 from h2.settings import SettingCodes, Settings
 
-from ha.grpc import StatusError
+from ha.model.grpc import StatusError
 
 HEADERS = {
     ":method": "POST",

@@ -14,11 +14,11 @@ import orjson
 import trio
 
 from ha import http
-from ha.kube import errors
-from ha.kube.errors import ApiError
-from ha.kube.kinds import KINDS, POD, Kind, Object
-from ha.kube.patch import merge_patch
-from ha.kube.selectors import parse_fields
+from ha.model.kube import errors
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import KINDS, POD, Kind, Object
+from ha.model.kube.patch import merge_patch
+from ha.model.kube.selectors import parse_fields
 from ha.world import Host
 
 PORT = 6443

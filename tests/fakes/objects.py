@@ -6,7 +6,7 @@ from base64 import b64encode
 from random import Random
 from typing import Any
 
-from ha.kube.kinds import (
+from ha.model.kube.kinds import (
     ADMISSION_POLICY,
     ADMISSION_POLICY_BINDING,
     API_SERVICE,
@@ -55,7 +55,7 @@ from ha.kube.kinds import (
     Kind,
     Object,
 )
-from ha.kube.schemas import MICRO_TIME, QUANTITY, TIME, Schema, reference_of, resolve, schema_of
+from ha.model.kube.schemas import MICRO_TIME, QUANTITY, TIME, Schema, reference_of, resolve, schema_of
 from tests.fakes.apiserver import deployment, pod
 from tests.fakes.crontabs import definition
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import orjson
 
-from ha.controlplane.apiserver.messages import Field, fields_of
-from ha.controlplane.apiserver.protobuf import message_of
-from ha.kube.meta import parse_time
+from ha.model.controlplane.apiserver.messages import Field, fields_of
+from ha.model.controlplane.apiserver.protobuf import message_of
+from ha.model.kube.meta import parse_time
 
 EMPTY = {"string": "", "bytes": "", "int": 0, "bool": False}
 

@@ -11,7 +11,7 @@ import pytest
 import trio
 
 from ha import http
-from ha.balancer import keepalived, vrrp
+from ha.model.balancer import keepalived, vrrp
 from ha.spec.keepalived import Track
 from ha.world import Address, Cut, Host, World
 
@@ -47,10 +47,10 @@ async def _boot(world: World, node: str, binary: str | None) -> None:
     )
     await world.boot(node, "server", f"{__name__}:serve", b"{}")
     if binary is None:
-        await world.boot(node, "virtual-ip", "ha.balancer.vrrp:serve", msgspec.json.encode(config))
+        await world.boot(node, "virtual-ip", "ha.model.balancer.vrrp:serve", msgspec.json.encode(config))
     else:
         real = keepalived.Config(binary=binary, election=config)
-        await world.boot(node, "virtual-ip", "ha.balancer.keepalived:serve", msgspec.json.encode(real))
+        await world.boot(node, "virtual-ip", "ha.model.balancer.keepalived:serve", msgspec.json.encode(real))
 
 
 async def exercise(world: World, binary: str | None = None) -> None:

@@ -1,8 +1,8 @@
 """Histories of a correct store with slow, concurrent clients, lost responses and late requests.
 
-The store is `ha.etcd.machine.EtcdMachine`, and its clients generate requests as in the workload. Each request takes
-effect between its invocation and its response. If the response is lost, the request may take effect never, or long
-after the client gave up. Serializable reads return an old copy. Leases expire on time or later.
+The store is `ha.model.etcd.machine.EtcdMachine`, and its clients generate requests as in the workload. Each request
+takes effect between its invocation and its response. If the response is lost, the request may take effect never, or
+long after the client gave up. Serializable reads return an old copy. Leases expire on time or later.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from random import Random
 from ha.cluster.workloads import store_calls
 from ha.cluster.workloads.store import StoreRequests
 from ha.cluster.workloads.store_driver import all_keys
-from ha.etcd import api, txn, wire
-from ha.etcd.commands import LeaseExpire, encode
-from ha.etcd.machine import EtcdMachine
 from ha.history import Operation
 from ha.history.store import LeaseGrant, LeaseKeepAlive, Range, StoreCall, StoreRequest
 from ha.http import Response
+from ha.model.etcd import api, txn, wire
+from ha.model.etcd.commands import LeaseExpire, encode
+from ha.model.etcd.machine import EtcdMachine
 
 _TYPES = {
     "/v3/kv/put": api.PutRequest,

@@ -9,7 +9,7 @@ from urllib.parse import quote, urlencode
 import orjson
 import pytest
 
-from ha.kube.kinds import KINDS, Kind
+from ha.model.kube.kinds import KINDS, Kind
 from tests.fakes.apiserver import PODS, Api, api_server, pod
 from tests.fakes.objects import draw_object
 from tests.fakes.world import FakeWorld

@@ -15,12 +15,12 @@ import trio
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ha.raft import JournalCorruptError, RaftError
-from ha.raft.journal import Journal
-from ha.raft.records import SECTOR_BYTES, encode_batch, encode_first_batch, read_batches
+from ha.model.raft import JournalCorruptError, RaftError
+from ha.model.raft.journal import Journal
+from ha.model.raft.records import SECTOR_BYTES, encode_batch, encode_first_batch, read_batches
 from ha.world.sim import simulate
 from tests.fakes.world import FakeWorld
-from tests.unit.raft.cluster import running_cluster
+from tests.unit.model.raft.cluster import running_cluster
 
 PATH = "raft/journal"
 HISTORIES = 6

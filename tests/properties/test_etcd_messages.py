@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ha.etcd.api import RequestOp, TxnRequest
-from ha.etcd.messages import MESSAGES
-from ha.protobuf import MalformedError
+from ha.model.etcd.api import RequestOp, TxnRequest
+from ha.model.etcd.messages import MESSAGES
+from ha.model.protobuf import MalformedError
 
 KINDS = sorted(MESSAGES._fields, key=lambda kind: kind.__name__)
 

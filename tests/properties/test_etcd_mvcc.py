@@ -13,7 +13,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from ha.etcd.api import (
+from ha.model.etcd.api import (
     CompactionRequest,
     Compare,
     DeleteRangeRequest,
@@ -31,10 +31,10 @@ from ha.etcd.api import (
     TxnResult,
     request_ops,
 )
-from ha.etcd.commands import Request, encode
-from ha.etcd.errors import COMPACTED, FUTURE_REVISION, LEASE_NOT_FOUND
-from ha.etcd.machine import EtcdMachine
-from ha.etcd.mvcc import in_range
+from ha.model.etcd.commands import Request, encode
+from ha.model.etcd.errors import COMPACTED, FUTURE_REVISION, LEASE_NOT_FOUND
+from ha.model.etcd.machine import EtcdMachine
+from ha.model.etcd.mvcc import in_range
 
 Keyspace = dict[bytes, KeyValue]
 

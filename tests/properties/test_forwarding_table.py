@@ -7,8 +7,8 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ha.kube.kinds import Object
-from ha.node.proxy.table import Endpoint, build_table, listening_ports
+from ha.model.kube.kinds import Object
+from ha.model.node.proxy.table import Endpoint, build_table, listening_ports
 
 NODE, ADDRESS = "n1", "10.0.0.1"
 NAMES, POLICIES = ("a", "b"), ("Cluster", "Local")

@@ -16,10 +16,10 @@ from h2.settings import SettingCodes
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ha.grpc import connection as http2
-from ha.grpc.connection import Connection, ConnectionFailed, DataReceived, Event, RequestReceived
-from ha.grpc.hpack import HeaderDecoder
-from ha.grpc.status import RESPONSE_HEADERS, encode_trailers
+from ha.model.grpc import connection as http2
+from ha.model.grpc.connection import Connection, ConnectionFailed, DataReceived, Event, RequestReceived
+from ha.model.grpc.hpack import HeaderDecoder
+from ha.model.grpc.status import RESPONSE_HEADERS, encode_trailers
 from tests.fakes.grpc_client import HEADERS
 from tests.properties.test_http_framing import CUTS, split
 

@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ha.kube.patch import merge_patch
+from ha.model.kube.patch import merge_patch
 
 # RFC 7386, appendix A: original, patch, result.
 RFC_CASES: list[tuple[Any, Any, Any]] = [

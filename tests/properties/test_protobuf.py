@@ -11,7 +11,7 @@ import orjson
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ha.controlplane.apiserver.protobuf import decode_protobuf
+from ha.model.controlplane.apiserver.protobuf import decode_protobuf
 from tests.fakes.protobuf import encode_protobuf
 
 DATA = Path(__file__).parents[1] / "data"

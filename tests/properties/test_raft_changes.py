@@ -6,9 +6,9 @@ from random import Random
 
 import pytest
 
-from ha.raft.configuration import CONFIGURATION
-from tests.unit.raft.changes import join, request
-from tests.unit.raft.schedules import Schedule, led_by
+from ha.model.raft.configuration import CONFIGURATION
+from tests.unit.model.raft.changes import join, request
+from tests.unit.model.raft.schedules import Schedule, led_by
 
 _EVENTS = {"deliver": 70, "change": 8, "propose": 8, "campaign": 6, "split": 3, "restart": 2, "transfer and compact": 3}
 _NEW_NAMES = "EFGHIJKLMNOP"

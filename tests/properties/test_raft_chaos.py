@@ -17,11 +17,11 @@ from random import Random
 import pytest
 import trio
 
-from ha.raft import RaftError
-from ha.raft.records import Kind, read_batches, read_records
+from ha.model.raft import RaftError
+from ha.model.raft.records import Kind, read_batches, read_records
 from ha.world.sim import simulate
 from tests.fakes.world import FakeWorld
-from tests.unit.raft.cluster import Cluster
+from tests.unit.model.raft.cluster import Cluster
 
 PATH = "raft/journal"
 CHAOS_S = 8

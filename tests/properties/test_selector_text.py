@@ -1,7 +1,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ha.kube.selectors import FieldRequirement, FieldSelector, Requirement, Selector, parse_fields, parse_labels
+from ha.model.kube.selectors import FieldRequirement, FieldSelector, Requirement, Selector, parse_fields, parse_labels
 
 KEYS = st.sampled_from(["app", "tier", "example.com/x"])
 VALUES = st.sampled_from(["", "web", "db", "7", "12"])

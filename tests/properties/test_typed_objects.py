@@ -8,8 +8,8 @@ import trio
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ha.controlplane.apiserver.typecheck import decode
-from ha.kube.kinds import Kind, Object
+from ha.model.controlplane.apiserver.typecheck import decode
+from ha.model.kube.kinds import Kind, Object
 from ha.world.sim.clock import SimClock
 from ha.world.sim.scheduling import deterministic
 from tests.fakes.apiserver import api_server

@@ -1,7 +1,7 @@
 """Schedules in which stock PySyncObj loses acknowledged writes, and the hardened engine does not.
 
-The tests use whole members through their API, and only faults that happen to real machines. `ha.raft.core` lists the
-bugs.
+The tests use whole members through their API, and only faults that happen to real machines. `ha.model.raft.core` lists
+the bugs.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ import msgspec
 import pytest
 import trio
 
-from ha.etcd import member
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError
+from ha.model.etcd import member
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError
 from ha.world import Address, Cut, Network
 from ha.world.sim import SimWorld, open_world, simulate
 
@@ -42,7 +42,7 @@ class Store:
                 engine=self.engine,
                 snapshot_every=snapshot_every,
             )
-            await self.world.boot(name, "etcd", "ha.etcd.member:serve", msgspec.json.encode(config))
+            await self.world.boot(name, "etcd", "ha.model.etcd.member:serve", msgspec.json.encode(config))
 
     def client(self, *names: str) -> EtcdClient:
         return EtcdClient(self.net, [self.addresses[name] for name in names], timeout_s=TIMEOUT_S)

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from ha import balancer
-from ha.balancer import Statistics, haproxy
-from ha.balancer.config import TIMEOUT_MIN_S
-from ha.balancer.haproxy import BackendState
 from ha.cluster.ports import API_SERVER, LOAD_BALANCER_STATS, LOCAL_BALANCER
+from ha.model import balancer
+from ha.model.balancer import Statistics, haproxy
+from ha.model.balancer.config import TIMEOUT_MIN_S
+from ha.model.balancer.haproxy import BackendState
 from ha.spec.front_files import haproxy_file
 from ha.system.engine import Engine, Launch
 
@@ -25,7 +25,7 @@ _HARDENED_CHECKS = 10
 
 
 class Balancer(Engine["Plan"]):
-    programs: Mapping[str, str] = {"balancer": "ha.balancer:serve"}
+    programs: Mapping[str, str] = {"balancer": "ha.model.balancer:serve"}
     statistics_path = "/stats"
     exports_metrics = True
     reports_connections = True
@@ -53,7 +53,7 @@ class Balancer(Engine["Plan"]):
 
 
 class Haproxy(Balancer):
-    programs: Mapping[str, str] = {"haproxy": "ha.balancer.haproxy:serve"}
+    programs: Mapping[str, str] = {"haproxy": "ha.model.balancer.haproxy:serve"}
     statistics_path = haproxy.STATISTICS
     exports_metrics = reports_connections = False
 

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 from ha.cluster.manifests import PROXY_DAEMON_SET
 from ha.cluster.ports import API_SERVER, ETCD_CLIENT
-from ha.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
-from ha.etcd.connections import Keepalive
-from ha.etcd.round_robin import READ_TIMEOUT_S
-from ha.kube.client import KubeClient
-from ha.kube.http2.transport import READ_IDLE_S
+from ha.model.controlplane import apiserver, cloud_controller_manager, controller_manager, scheduler
+from ha.model.etcd.connections import Keepalive
+from ha.model.etcd.round_robin import READ_TIMEOUT_S
+from ha.model.kube.client import KubeClient
+from ha.model.kube.http2.transport import READ_IDLE_S
 from ha.spec import Topology
 from ha.spec.flags import api_server_number, shutdown_delay_s
 from ha.spec.timings import Timings, nearest_preset, stops_gracefully, time_factor
@@ -24,10 +24,10 @@ if TYPE_CHECKING:
 
 class ControlPlane(Engine["Plan"]):
     programs: Mapping[str, str] = {
-        "cloud-controller-manager": "ha.controlplane.cloud_controller_manager:serve",
-        "kube-apiserver": "ha.controlplane.apiserver:serve",
-        "kube-controller-manager": "ha.controlplane.controller_manager:serve",
-        "kube-scheduler": "ha.controlplane.scheduler:serve",
+        "cloud-controller-manager": "ha.model.controlplane.cloud_controller_manager:serve",
+        "kube-apiserver": "ha.model.controlplane.apiserver:serve",
+        "kube-controller-manager": "ha.model.controlplane.controller_manager:serve",
+        "kube-scheduler": "ha.model.controlplane.scheduler:serve",
     }
     ready_limit_s = 60.0
     readyz_timeout_s = 0.25

@@ -18,9 +18,9 @@ from ha.cluster import add_ons, metrics_api
 from ha.cluster.certificates import FRONT_PROXY_CLIENT
 from ha.cluster.engines.control_plane import ControlPlane, cloud_controller_manager_config, etcd_servers
 from ha.cluster.ports import METRICS
-from ha.controlplane import upstream
 from ha.http import Client, HttpError
-from ha.kube.client import KubeClient
+from ha.model.controlplane import upstream
+from ha.model.kube.client import KubeClient
 from ha.spec.vocabulary import RealComponent
 from ha.system.engine import Launch
 from ha.world import Address, Credentials, Host, url
@@ -32,7 +32,7 @@ _KUBECONFIG = "kubeconfig"
 
 
 class Kubernetes(ControlPlane):
-    programs: Mapping[str, str] = {"kubernetes-binary": "ha.controlplane.upstream:serve"}
+    programs: Mapping[str, str] = {"kubernetes-binary": "ha.model.controlplane.upstream:serve"}
     ready_limit_s = 180.0
     readyz_timeout_s = 1.0  # on two cores, a healthy server often takes more than 0.25 s
     readyz_period_s_min = 0.25  # its /readyz costs as much as a request

@@ -9,8 +9,8 @@ import msgspec
 
 from ha.cluster.ports import ETCD_CLIENT, ETCD_FORCED, ETCD_METRICS, ETCD_PEER
 from ha.cluster.view import MemberStatus, exact_status
-from ha.etcd import member, peer_relay, real_etcd
 from ha.http import Client
+from ha.model.etcd import member, peer_relay, real_etcd
 from ha.spec.timings import stops_gracefully
 from ha.system.engine import Engine, Launch
 
@@ -31,7 +31,7 @@ class MemberSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Store(Engine["Plan"]):
-    programs: Mapping[str, str] = {"etcd": "ha.etcd.member:serve"}
+    programs: Mapping[str, str] = {"etcd": "ha.model.etcd.member:serve"}
     hashes_old_revisions = True
     """Whether a hash of the keys is that of the requested revision, and not always that of the current one."""
 
@@ -57,7 +57,10 @@ class Store(Engine["Plan"]):
 
 
 class RealEtcd(Store):
-    programs: Mapping[str, str] = {"etcd-binary": "ha.etcd.real_etcd:serve", "etcd-relay": "ha.etcd.peer_relay:serve"}
+    programs: Mapping[str, str] = {
+        "etcd-binary": "ha.model.etcd.real_etcd:serve",
+        "etcd-relay": "ha.model.etcd.peer_relay:serve",
+    }
     hashes_old_revisions = False
 
     def launch(self, plan: Plan, node: str) -> list[Launch]:

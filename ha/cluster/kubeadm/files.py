@@ -16,7 +16,7 @@ from posixpath import normpath
 from urllib.parse import quote
 
 from ha.cluster.kubeadm.pods import DATA, EditError
-from ha.etcd.data_directory import DATA_DIRECTORY
+from ha.model.etcd.data_directory import DATA_DIRECTORY
 from ha.world.real.host_files import is_of_node
 from ha.world.real.linux import exchange
 

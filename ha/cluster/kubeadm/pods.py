@@ -20,8 +20,8 @@ from ha.cluster.kubeadm.pki import PKI, pki_sources
 from ha.cluster.membership import with_settings
 from ha.cluster.plan import Plan
 from ha.cluster.ports import ETCD_CLIENT, ETCD_PEER
-from ha.controlplane import upstream
-from ha.etcd.quota import DEFAULT_QUOTA_BYTES
+from ha.model.controlplane import upstream
+from ha.model.etcd.quota import DEFAULT_QUOTA_BYTES
 from ha.spec import Topology
 from ha.spec.flags import ETCD_TIMINGS, FLAG, check_flags, flag_values, split_flag, unapplied_flags, with_etcd_flags
 from ha.world import url

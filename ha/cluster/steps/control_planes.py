@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from ha.cluster.membership import with_api_server
 from ha.cluster.steps.operator import QUERY_TIMEOUT_S, wait_api_server, wait_until
 from ha.http import HttpError
-from ha.kube.client import KubeClient
-from ha.kube.conditions import condition_status
-from ha.kube.errors import ApiError
-from ha.kube.kinds import NODE
+from ha.model.kube.client import KubeClient
+from ha.model.kube.conditions import condition_status
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import NODE
 from ha.system import StepCall
 
 if TYPE_CHECKING:

@@ -30,10 +30,10 @@ from ha.cluster.steps.operator import (
     wait_power,
     wait_until,
 )
-from ha.etcd.api import Member
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import MEMBER_NOT_FOUND, EtcdError
 from ha.history import Rollback
+from ha.model.etcd.api import Member
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import MEMBER_NOT_FOUND, EtcdError
 from ha.spec.problems import SpecError
 from ha.system import StepCall, StepFailedError
 from ha.system.logs import log_end

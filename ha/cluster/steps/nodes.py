@@ -12,9 +12,9 @@ from ha.cluster.membership import without_machine
 from ha.cluster.steps.control_planes import set_backends, start_control_plane, wait_api
 from ha.cluster.steps.members import join, promote, remove
 from ha.cluster.steps.operator import current_members, describe
-from ha.kube.client import KubeClient
-from ha.kube.errors import Tolerating
-from ha.kube.kinds import NODE
+from ha.model.kube.client import KubeClient
+from ha.model.kube.errors import Tolerating
+from ha.model.kube.kinds import NODE
 from ha.system import StepCall, StepFailedError
 from ha.world import Evidence, NotAttestedError
 

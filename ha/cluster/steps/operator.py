@@ -16,12 +16,12 @@ import trio
 from ha.cluster.membership import MemberQueries, by_name
 from ha.cluster.ports import ETCD_CLIENT
 from ha.cluster.view import is_api_server_ready
-from ha.etcd import errors
-from ha.etcd.api import Member
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError, EtcdUnavailableError
-from ha.etcd.responses import StatusResponse
 from ha.http import Client
+from ha.model.etcd import errors
+from ha.model.etcd.api import Member
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError, EtcdUnavailableError
+from ha.model.etcd.responses import StatusResponse
 from ha.system import StepCall, StepFailedError
 from ha.system.logs import log_end
 from ha.world import Address, Evidence

@@ -19,15 +19,15 @@ import msgspec
 from ha.cluster.membership import with_members, with_settings
 from ha.cluster.ports import ETCD_PEER
 from ha.cluster.steps.operator import member_address, retry_later, running, status_of, wait_member, wait_power
-from ha.etcd.api import Alarm, Member, PutRequest
-from ha.etcd.backup import Backup, decode_backup, encode_backup
-from ha.etcd.bolt import DamagedDatabaseError
-from ha.etcd.client import EtcdClient
-from ha.etcd.cluster_api import member_id
-from ha.etcd.data_directory import DATA_DIRECTORY, RESTORED_DATABASE
-from ha.etcd.errors import NO_SPACE, CompactedError, EtcdError
-from ha.etcd.quota import cost_bytes
 from ha.history import Rollback
+from ha.model.etcd.api import Alarm, Member, PutRequest
+from ha.model.etcd.backup import Backup, decode_backup, encode_backup
+from ha.model.etcd.bolt import DamagedDatabaseError
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.cluster_api import member_id
+from ha.model.etcd.data_directory import DATA_DIRECTORY, RESTORED_DATABASE
+from ha.model.etcd.errors import NO_SPACE, CompactedError, EtcdError
+from ha.model.etcd.quota import cost_bytes
 from ha.spec.engines import engine_of
 from ha.spec.steps import FILL_BYTES_MAX, NO_EFFECT
 from ha.system import StepCall, StepFailedError

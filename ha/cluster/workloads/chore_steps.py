@@ -12,7 +12,7 @@ from typing import Any, Literal, TypeAlias
 import msgspec
 import yaml
 
-from ha.kube.kinds import KINDS, Kind, Object
+from ha.model.kube.kinds import KINDS, Kind, Object
 
 PodState: TypeAlias = Literal["ready", "unready", "succeeded", "failed"]
 NAMESPACE_PREFIX = "ha-chore-"

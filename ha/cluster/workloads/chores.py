@@ -34,10 +34,10 @@ from ha.cluster.workloads.pods import PodClient
 from ha.concurrency import gather
 from ha.history import ChoreEnd, ChoreOutcome, Operation
 from ha.http import HttpError
-from ha.kube.client import KubeClient
-from ha.kube.errors import ApiError, Tolerating
-from ha.kube.kinds import NAMESPACE, POD, Object
-from ha.kube.meta import is_deleting, is_terminal, name_of, uid_of
+from ha.model.kube.client import KubeClient
+from ha.model.kube.errors import ApiError, Tolerating
+from ha.model.kube.kinds import NAMESPACE, POD, Object
+from ha.model.kube.meta import is_deleting, is_terminal, name_of, uid_of
 from ha.workload.pacing import Arrivals
 
 _POLL_S, _POLL_MAX_S = 0.25, 4.0

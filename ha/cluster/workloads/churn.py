@@ -19,8 +19,8 @@ from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.deployment import PAUSE
 from ha.cluster.workloads.pods import PodWorkload
 from ha.concurrency import background
-from ha.kube.kinds import POD, SERVICE, Object
-from ha.kube.quantity import parse_quantity
+from ha.model.kube.kinds import POD, SERVICE, Object
+from ha.model.kube.quantity import parse_quantity
 from ha.workload.pacing import Arrivals
 
 _HOSTNAME = "kubernetes.io/hostname"

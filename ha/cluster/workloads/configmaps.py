@@ -21,8 +21,8 @@ import msgspec
 
 from ha.history import OperationType
 from ha.http import Response
-from ha.kube.kinds import CONFIG_MAP
-from ha.kube.kinds import NAMESPACE as NAMESPACE_KIND
+from ha.model.kube.kinds import CONFIG_MAP
+from ha.model.kube.kinds import NAMESPACE as NAMESPACE_KIND
 from ha.workload.recorder import Reply
 
 NAMESPACE = "ha-workload"

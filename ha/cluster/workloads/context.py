@@ -14,8 +14,8 @@ from ha.cluster.workloads.clients import ApiClient, Connection, StoreClient
 from ha.cluster.workloads.kept import KeptClients
 from ha.concurrency import gather
 from ha.history import Operation
-from ha.kube.client import KubeClient
-from ha.kube.http2.transport import READ_IDLE_S
+from ha.model.kube.client import KubeClient
+from ha.model.kube.http2.transport import READ_IDLE_S
 from ha.workload import Arrivals, Context, Driver
 from ha.world import Address
 

@@ -16,8 +16,8 @@ from ha.cluster.workloads.configmaps import NAMESPACE as WORKLOAD_NAMESPACE
 from ha.cluster.workloads.context import ClusterContext
 from ha.history import Operation
 from ha.http import HttpError
-from ha.kube.errors import ApiError, Tolerating
-from ha.kube.kinds import DEPLOYMENT, NAMESPACE, STATEFUL_SET, Kind, Object
+from ha.model.kube.errors import ApiError, Tolerating
+from ha.model.kube.kinds import DEPLOYMENT, NAMESPACE, STATEFUL_SET, Kind, Object
 from ha.workload import NotSetUpError
 from ha.workload.pacing import Arrivals, Backoff
 

@@ -22,7 +22,7 @@ from ha.cluster.workloads.store import Store
 from ha.cluster.workloads.watch import Watch
 from ha.history import Operation
 from ha.history.watch import WatchRecord
-from ha.kube.http2.transport import READ_IDLE_S
+from ha.model.kube.http2.transport import READ_IDLE_S
 from ha.spec import Workload, WorkloadType
 from ha.workload.load import PATIENCE_S, Context, Driver, LoadGenerator
 from ha.world import Address, Host

@@ -13,7 +13,7 @@ import ha
 from ha.cluster.workloads.deployment import manifest
 from ha.cluster.workloads.pods import PodWorkload
 from ha.concurrency import background, gather
-from ha.kube.kinds import DEPLOYMENT, POD_DISRUPTION_BUDGET
+from ha.model.kube.kinds import DEPLOYMENT, POD_DISRUPTION_BUDGET
 from ha.workload.pacing import Arrivals
 
 _PROBE = {"tcpSocket": {"port": 9376}, "initialDelaySeconds": 1, "periodSeconds": 1}

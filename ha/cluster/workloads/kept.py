@@ -19,7 +19,7 @@ import trio
 
 from ha.cluster.workloads.clients import ApiClient
 from ha.http import HttpError, Response
-from ha.kube.http2.transport import Transport
+from ha.model.kube.http2.transport import Transport
 from ha.workload import Arrivals
 
 if TYPE_CHECKING:

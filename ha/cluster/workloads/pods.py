@@ -14,10 +14,10 @@ from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.deployment import PAUSE, manifest
 from ha.history import Operation
 from ha.http import HttpError
-from ha.kube.conditions import condition_status
-from ha.kube.errors import ApiError, Tolerating
-from ha.kube.kinds import DEPLOYMENT, NAMESPACE, NODE, POD, Kind, Object
-from ha.kube.meta import is_deleting, labels_of, name_of
+from ha.model.kube.conditions import condition_status
+from ha.model.kube.errors import ApiError, Tolerating
+from ha.model.kube.kinds import DEPLOYMENT, NAMESPACE, NODE, POD, Kind, Object
+from ha.model.kube.meta import is_deleting, labels_of, name_of
 from ha.workload import NotSetUpError
 from ha.workload.pacing import Backoff
 

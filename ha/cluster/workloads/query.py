@@ -19,16 +19,16 @@ from msgspec.structs import replace
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.rare_requests import RareRequests
 from ha.concurrency import background
-from ha.etcd.api import DeleteRangeRequest, RangeRequest, SortOrder, SortTarget
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError
 from ha.history import Operation
 from ha.http import Client, HttpError
-from ha.kube.client import KubeClient
-from ha.kube.errors import ApiError
-from ha.kube.informer import Informer
-from ha.kube.kinds import CONFIG_MAP, Object
-from ha.kube.meta import labels_of
+from ha.model.etcd.api import DeleteRangeRequest, RangeRequest, SortOrder, SortTarget
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError
+from ha.model.kube.client import KubeClient
+from ha.model.kube.errors import ApiError
+from ha.model.kube.informer import Informer
+from ha.model.kube.kinds import CONFIG_MAP, Object
+from ha.model.kube.meta import labels_of
 from ha.workload import Driver
 from ha.workload.pacing import Arrivals
 

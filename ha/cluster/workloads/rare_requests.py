@@ -8,11 +8,11 @@ from typing import TypeVar, get_args
 import msgspec
 import trio
 
-from ha.etcd import api
-from ha.etcd.machine import MAX_TTL_S
-from ha.etcd.responses import HeaderResponse, decode_response
-from ha.etcd.txn import MAX_TXN_OPS
 from ha.http import Client
+from ha.model.etcd import api
+from ha.model.etcd.machine import MAX_TTL_S
+from ha.model.etcd.responses import HeaderResponse, decode_response
+from ha.model.etcd.txn import MAX_TXN_OPS
 from ha.world import Random
 
 T = TypeVar("T")

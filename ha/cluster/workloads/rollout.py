@@ -16,7 +16,7 @@ from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.pods import PodWorkload
 from ha.concurrency import background
 from ha.history import Operation, OperationType
-from ha.kube.kinds import DEPLOYMENT, POD
+from ha.model.kube.kinds import DEPLOYMENT, POD
 from ha.workload.pacing import Arrivals
 from ha.workload.recorder import Reply
 

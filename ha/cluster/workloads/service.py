@@ -18,7 +18,7 @@ from ha.cluster.workloads.context import ClusterContext, for_each, retry, take_t
 from ha.cluster.workloads.pods import PodClient
 from ha.history import Operation
 from ha.http import Response
-from ha.kube.kinds import SERVICE, Object
+from ha.model.kube.kinds import SERVICE, Object
 from ha.workload import Driver, NotSetUpError
 from ha.workload.pacing import Arrivals
 from ha.workload.recorder import Reply

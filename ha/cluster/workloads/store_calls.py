@@ -20,8 +20,6 @@ from typing import Final
 
 import msgspec
 
-from ha.etcd import api, responses
-from ha.etcd.errors import COMPACTED, FUTURE_REVISION, LEASE_NOT_FOUND, EtcdError
 from ha.history import OperationType, Outcome
 from ha.history.store import (
     Compact,
@@ -40,6 +38,8 @@ from ha.history.store import (
     Version,
 )
 from ha.http import Response
+from ha.model.etcd import api, responses
+from ha.model.etcd.errors import COMPACTED, FUTURE_REVISION, LEASE_NOT_FOUND, EtcdError
 from ha.workload.recorder import Reply
 
 _encode = msgspec.json.Encoder().encode

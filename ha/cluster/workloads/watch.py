@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.watchers import ANY_MEMBER, ApiWatcher, Interest, StoreWatcher, Watcher, objects
 from ha.concurrency import background, gather
-from ha.etcd.errors import EtcdError
 from ha.history import Operation
 from ha.http import HttpError
-from ha.kube.errors import ApiError
+from ha.model.etcd.errors import EtcdError
+from ha.model.kube.errors import ApiError
 from ha.spec import WorkloadType
 from ha.workload import Driver
 from ha.workload.pacing import Arrivals, Backoff

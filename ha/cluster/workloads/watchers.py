@@ -1,8 +1,8 @@
 """Watchers: clients that follow every change, and resume when a watch breaks.
 
-They use the same clients as the components (`ha.etcd.client`, `ha.kube.client`), and so also test how these handle
-silent connections, lost leaders and compacted revisions. Every message is recorded (`ha.history.watch`) and checked
-later. A watcher itself looks only at revisions.
+They use the same clients as the components (`ha.model.etcd.client`, `ha.model.kube.client`), and so also test how these
+handle silent connections, lost leaders and compacted revisions. Every message is recorded (`ha.history.watch`) and
+checked later. A watcher itself looks only at revisions.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ import trio
 from ha.cluster.workloads.configmaps import NAMESPACE
 from ha.cluster.workloads.context import ClusterContext
 from ha.cluster.workloads.store_calls import version_of
-from ha.etcd.api import Filter, WatchBatch
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import CompactedError, EtcdError
 from ha.history.store import Version
 from ha.history.watch import WatchBegun, WatchedEvent, WatchEnded, WatchMessage
 from ha.http import HttpError
-from ha.kube.client import WatchEvent
-from ha.kube.errors import ApiError
-from ha.kube.kinds import CONFIG_MAP, Object
+from ha.model.etcd.api import Filter, WatchBatch
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import CompactedError, EtcdError
+from ha.model.kube.client import WatchEvent
+from ha.model.kube.errors import ApiError
+from ha.model.kube.kinds import CONFIG_MAP, Object
 from ha.workload.pacing import Backoff
 from ha.world import Address
 

@@ -1,7 +1,7 @@
 """Checks a load balancer as a ``vrrp_script`` would, and writes the state into a file that keepalived tracks.
 
-`ha.balancer.keepalived` runs this file as a script, with its settings as JSON. It imports only the standard library,
-to start quickly. `ha.balancer.vrrp` has the same rules for the model.
+`ha.model.balancer.keepalived` runs this file as a script, with its settings as JSON. It imports only the standard
+library, to start quickly. `ha.model.balancer.vrrp` has the same rules for the model.
 """
 
 from __future__ import annotations

@@ -2,9 +2,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ha.etcd.client import EtcdClient
+from ha.model.etcd.client import EtcdClient
 from tests.fakes.world import FakeWorld
-from tests.simulation.etcd.cluster import client_of, start_cluster
+from tests.simulation.model.etcd.cluster import client_of, start_cluster
 
 
 @pytest.fixture

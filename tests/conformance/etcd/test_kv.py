@@ -6,10 +6,10 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from ha.etcd.api import Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResult, TxnRequest, prefix_end
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import CompactedError, EtcdError, FutureRevisionError
-from tests.simulation.etcd.cluster import NAMES, client_of, keys_in, running_cluster, start_cluster
+from ha.model.etcd.api import Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResult, TxnRequest, prefix_end
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import CompactedError, EtcdError, FutureRevisionError
+from tests.simulation.model.etcd.cluster import NAMES, client_of, keys_in, running_cluster, start_cluster
 
 
 async def test_each_change_increments_the_revision(client: EtcdClient, autojump_clock: MockClock) -> None:

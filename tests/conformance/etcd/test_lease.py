@@ -6,9 +6,9 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError
-from tests.simulation.etcd.cluster import client_of, keys_in, running_cluster
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError
+from tests.simulation.model.etcd.cluster import client_of, keys_in, running_cluster
 
 
 async def test_lease_expires_without_keepalive_and_its_keys_are_deleted(

@@ -6,11 +6,11 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from ha.etcd.api import DeleteRangeRequest, PutRequest, WatchBatch
-from ha.etcd.client import EtcdClient
-from ha.etcd.client_watch import WatchReader
-from ha.etcd.errors import CompactedError
-from tests.simulation.etcd.cluster import client_of, running_cluster
+from ha.model.etcd.api import DeleteRangeRequest, PutRequest, WatchBatch
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.client_watch import WatchReader
+from ha.model.etcd.errors import CompactedError
+from tests.simulation.model.etcd.cluster import client_of, running_cluster
 
 
 async def events(reader: WatchReader, count: int) -> list[tuple[str, bytes, int]]:

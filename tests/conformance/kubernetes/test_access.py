@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 import trio
 
-from ha.kube.kinds import (
+from ha.model.kube.kinds import (
     CERTIFICATE_SIGNING_REQUEST,
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,

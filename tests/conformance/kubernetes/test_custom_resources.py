@@ -6,7 +6,7 @@ import orjson
 import pytest
 import trio
 
-from ha.etcd.machine import EtcdMachine
+from ha.model.etcd.machine import EtcdMachine
 from tests.fakes.apiserver import JSON_PATCH, STRATEGIC_MERGE, Api, api_server
 from tests.fakes.crontabs import CRONTABS, DEFINITIONS, condition, crontab, definition, establish
 from tests.fakes.world import FakeWorld

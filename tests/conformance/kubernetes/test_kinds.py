@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from ha.kube.jsonpath import JsonPath
-from ha.kube.kinds import (
+from ha.model.kube.jsonpath import JsonPath
+from ha.model.kube.kinds import (
     CERTIFICATE_SIGNING_REQUEST,
     CLUSTER_ROLE_BINDING,
     CONTROLLER_REVISION,

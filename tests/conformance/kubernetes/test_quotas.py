@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 import trio
 
-from ha.etcd.machine import EtcdMachine
-from ha.kube.kinds import DEPLOYMENT, SECRET, SERVICE
+from ha.model.etcd.machine import EtcdMachine
+from ha.model.kube.kinds import DEPLOYMENT, SECRET, SERVICE
 from tests.fakes.apiserver import CONFIGMAPS, DEPLOYMENTS, PODS, Api, api_server, configmap, deployment, pod
 from tests.fakes.world import FakeWorld
 

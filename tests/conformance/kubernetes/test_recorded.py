@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 import yaml
 
-from ha.controlplane.apiserver.codec import codec_of
-from ha.etcd.api import PutRequest
-from ha.etcd.commands import encode
-from ha.kube.kinds import ENDPOINT_SLICE, kind_of
-from ha.kube.meta import parse_time
+from ha.model.controlplane.apiserver.codec import codec_of
+from ha.model.etcd.api import PutRequest
+from ha.model.etcd.commands import encode
+from ha.model.kube.kinds import ENDPOINT_SLICE, kind_of
+from ha.model.kube.meta import parse_time
 from tests.fakes.apiserver import Api, api_server
 from tests.fakes.world import FakeWorld
 

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from ha.kube.kinds import POD, SERVICE
-from ha.kube.patch import PatchSyntaxError
-from ha.kube.schemas import schema_of
-from ha.kube.strategic_merge import strategic_merge
+from ha.model.kube.kinds import POD, SERVICE
+from ha.model.kube.patch import PatchSyntaxError
+from ha.model.kube.schemas import schema_of
+from ha.model.kube.strategic_merge import strategic_merge
 from tests.conformance.kubernetes.strategic_merge_cases import CASES, FINALIZERS, INVALID, INVALID_FOR, Case
 from tests.fakes.apiserver import DEPLOYMENTS, STRATEGIC_MERGE, Api, deployment
 

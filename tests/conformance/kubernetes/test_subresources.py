@@ -5,7 +5,7 @@ from typing import Any
 import trio
 
 from ha import http
-from ha.kube.kinds import API_SERVICE
+from ha.model.kube.kinds import API_SERVICE
 from tests.fakes.apiserver import PODS, Api, pod
 from tests.fakes.objects import VALID
 from tests.fakes.world import FakeWorld

@@ -6,10 +6,10 @@ import orjson
 import pytest
 import trio
 
-from ha.controlplane.apiserver.printers import COLUMNS
-from ha.controlplane.apiserver.subresources import SCALE
-from ha.etcd.api import PutRequest
-from ha.kube.kinds import KINDS, NODE_METRICS, POD_METRICS
+from ha.model.controlplane.apiserver.printers import COLUMNS
+from ha.model.controlplane.apiserver.subresources import SCALE
+from ha.model.etcd.api import PutRequest
+from ha.model.kube.kinds import KINDS, NODE_METRICS, POD_METRICS
 from tests.fakes.apiserver import CONFIGMAPS, DEPLOYMENTS, PODS, Api, api_server, configmap, deployment, pod
 from tests.fakes.world import FakeWorld
 

@@ -7,7 +7,7 @@ import orjson
 import pytest
 import trio
 
-from ha.etcd.machine import EtcdMachine
+from ha.model.etcd.machine import EtcdMachine
 from tests.fakes.apiserver import CONFIGMAPS, PODS, Api, api_server, configmap, pod
 from tests.fakes.world import FakeWorld
 

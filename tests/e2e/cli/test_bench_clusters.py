@@ -11,7 +11,7 @@ import pytest
 
 from ha.history.benchmark import BenchmarkResult, Row
 from tests.e2e.cli.ha import ha, processes_of, started, wait_gone, wait_until
-from tests.e2e.etcd.real_etcd import etcd_binary
+from tests.e2e.model.etcd.real_etcd import etcd_binary
 from tests.programs import require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(120)]

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from ha.metrics import parse
+from ha.model.metrics import parse
 from ha.spec.load import load_scenario
 from tests.e2e.browser import chromium
 from tests.e2e.cli.ha import COMMAND, UP_OPTIONS, ha, processes_of, wait_for_output, wait_gone

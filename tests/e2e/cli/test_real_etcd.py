@@ -12,7 +12,7 @@ import pytest
 from ha.history.result import Result
 from ha.report import text
 from tests.e2e.cli.ha import ha, passing_run, processes_of, started, wait_gone, wait_until
-from tests.e2e.etcd.real_etcd import etcd_binary
+from tests.e2e.model.etcd.real_etcd import etcd_binary
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 

@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
 
 SCRIPT = Path(__file__).with_name("everyday.txt")
 DEAD_WATCH_S = 30 + 15
-"""With upstream's timings, kube-proxy needs this time to notice that its API server is gone: see `ha.kube.client`."""
+"""With upstream's timings, kube-proxy needs this time to notice that its API server is gone: see `kube.client`."""
 HELM = """
 helm create chart => Creating
 sed -i '/httpGet:/i\\  periodSeconds: 1' chart/values.yaml =>

@@ -13,7 +13,7 @@ import pytest
 
 from ha.world import Address
 from tests.e2e.clients.conftest import state_of
-from tests.unit.node.proxy.test_dns import query
+from tests.unit.model.node.proxy.test_dns import query
 
 pytestmark = pytest.mark.e2e
 

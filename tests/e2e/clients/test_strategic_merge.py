@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ha.controlplane.apiserver.validation import prune
+from ha.model.controlplane.apiserver.validation import prune
 from tests.conformance.kubernetes.strategic_merge_cases import CASES, FINALIZERS, INVALID, INVALID_FOR
 from tests.programs import require
 

@@ -9,7 +9,7 @@ import msgspec
 from ha import http
 from ha.cluster.view import MemberStatus, exact_status, member_status
 from ha.world import Address
-from tests.e2e.etcd.real_etcd import LOOPBACK, free_ports, real_etcd
+from tests.e2e.model.etcd.real_etcd import LOOPBACK, free_ports, real_etcd
 
 
 async def test_exact_status_has_leader_and_term_of_the_same_moment(tmp_path: Path) -> None:

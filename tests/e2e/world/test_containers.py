@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import trio
 
-from ha.node.container import Config
+from ha.model.node.container import Config
 from ha.world import Mount
 from ha.world.real.world import open_world
 
@@ -35,8 +35,8 @@ async def until(condition: Callable[[], bool]) -> None:
 
 async def test_commands_are_paused_resumed_and_killed_with_their_node(tmp_path: Path) -> None:
     config = Config(host_name="web", argv=["sh", "-c", SCRIPT], environment={"PATH": "/usr/bin:/bin"})
-    async with open_world(nodes=["n"], directory=tmp_path, seed=1, preload=["ha.node.container"]) as world:
-        await world.boot("n", "web", "ha.node.container:serve", msgspec.json.encode(config))
+    async with open_world(nodes=["n"], directory=tmp_path, seed=1, preload=["ha.model.node.container"]) as world:
+        await world.boot("n", "web", "ha.model.node.container:serve", msgspec.json.encode(config))
         await until(lambda: len(states()) == 2)
         await world.signal("n", "pause")
         await until(lambda: states() == ["T", "T"])
@@ -56,12 +56,12 @@ async def test_commands_cannot_reach_the_files_of_the_machine(tmp_path: Path) ->
         "link": ("volume/link", "symbolic link"),
         "below-link": ("volume/link/new", "symbolic link"),
     }
-    async with open_world(nodes=["n"], directory=tmp_path, seed=1, preload=["ha.node.container"]) as world:
+    async with open_world(nodes=["n"], directory=tmp_path, seed=1, preload=["ha.model.node.container"]) as world:
         for name, (source, expected) in cases.items():
             mounts = [Mount("kubelet", "inner", "/v/inner"), Mount("kubelet", source, "/v", read_only=True)]
             argv = ["sh", "-c", f"touch /v/inner/file || exit; {escapes}"]
             config = Config(host_name=name, argv=argv, environment={"PATH": "/usr/sbin:/usr/bin:/bin"}, mounts=mounts)
-            await world.boot("n", name, "ha.node.container:serve", msgspec.json.encode(config))
+            await world.boot("n", name, "ha.model.node.container:serve", msgspec.json.encode(config))
             log = tmp_path / f"logs/n/{name}.log"
             await until(lambda log=log: "process ended" in log.read_text())
             assert expected in log.read_text()

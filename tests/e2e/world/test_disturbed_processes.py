@@ -207,7 +207,7 @@ async def test_a_cut_affects_an_external_program_that_dials_another(
     """A relay in front of the other one finds out from which node each connection comes."""
     relayed = Address(world.address("alpha"), RELAY)
     config = {"port": RELAY, "member": str(Address(world.address("alpha"), ECHO))}
-    await world.boot("alpha", "relay", "ha.etcd.peer_relay:serve", orjson.dumps(config))
+    await world.boot("alpha", "relay", "ha.model.etcd.peer_relay:serve", orjson.dumps(config))
     async with dialled(client, relayed) as stream:
         assert await greeting(stream) == b"", "no node dialled this connection"
     for node in ("alpha", "beta"):

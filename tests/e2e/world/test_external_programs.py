@@ -21,7 +21,7 @@ from ha.world.real import external_programs
 from ha.world.real.doctor import check_program
 from ha.world.real.external_programs import ExternalProgram, ExternalProgramError, find_program, locate_programs
 from ha.world.real.system_programs import base_environment
-from tests.e2e.etcd.real_etcd import etcd_binary
+from tests.e2e.model.etcd.real_etcd import etcd_binary
 from tests.programs import require
 
 

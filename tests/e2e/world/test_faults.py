@@ -14,10 +14,10 @@ from ha.chaos import Injector
 from ha.cluster.cluster import Cluster
 from ha.cluster.plan import PROGRAMS, plan
 from ha.cluster.view import View
-from ha.etcd.client import EtcdClient
-from ha.etcd.errors import EtcdError
 from ha.experiment.worlds import real
 from ha.history import Event, FaultEvent
+from ha.model.etcd.client import EtcdClient
+from ha.model.etcd.errors import EtcdError
 from ha.spec import Fault, Target
 from ha.spec.faults import INSTANT
 from ha.world import Address, Host

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-_CLUSTER = {"ha.controlplane", "ha.raft", "ha.node", "numpy"}
+_CLUSTER = {"ha.model.controlplane", "ha.model.raft", "ha.model.node", "numpy"}
 """What running a cluster needs. It takes a third of a second to import."""
 
 
@@ -33,6 +33,6 @@ def test_short_command_imports_neither_trio_nor_rich(module: str) -> None:
 
 
 def test_zygote_loads_cryptography_only_on_demand() -> None:
-    preload = "from ha.world.real.zygote.server import _preload; _preload(['ha.raft'])"
+    preload = "from ha.world.real.zygote.server import _preload; _preload(['ha.model.raft'])"
     assert "cryptography" not in _imported(preload)
     assert "cryptography" in _imported(f"{preload}; import ha.world.real.authority")

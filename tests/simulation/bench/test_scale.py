@@ -2,11 +2,11 @@ from __future__ import annotations
 
 import trio
 
-from ha.bench.clusters import RunningCluster
 from ha.bench.scale import measure_start
 from ha.cluster.cluster import Cluster
 from ha.cluster.plan import plan
 from ha.cluster.view import View
+from ha.compare.clusters import RunningCluster
 from ha.spec.load import load_topology
 from ha.spec.scale_benchmark import ScaleCase
 from ha.world.sim import open_world, simulate

@@ -12,7 +12,7 @@ from ha.bench.runner import bench
 from ha.history.benchmark import BenchmarkResult
 from ha.spec import Benchmark, SimulationSpeed
 from ha.spec.load import load
-from tests.unit.bench.test_measure import Listener
+from tests.unit.compare.test_measure import Listener
 
 SPEED = """\
 apiVersion: ha/v1

@@ -9,9 +9,9 @@ import sys
 import trio
 
 from ha.world.sim import simulate
-from tests.unit.raft.cluster import running_cluster
-from tests.unit.raft.schedules import numbered
-from tests.unit.raft.stock.test_replica import STOCK
+from tests.unit.model.raft.cluster import running_cluster
+from tests.unit.model.raft.schedules import numbered
+from tests.unit.model.raft.stock.test_replica import STOCK
 
 
 def digest(seed: int) -> str:

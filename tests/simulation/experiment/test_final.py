@@ -7,11 +7,11 @@ from collections.abc import Callable
 import pytest
 
 from ha.cluster.system import KUBERNETES
-from ha.controlplane.apiserver.cache import Entry, ResourceCache
-from ha.etcd.mvcc import Store
 from ha.experiment.simulation import run_scenario
 from ha.history import CacheSample, DeploymentSample, MemberHash, PodsRunning
 from ha.history.result import Run
+from ha.model.controlplane.apiserver.cache import Entry, ResourceCache
+from ha.model.etcd.mvcc import Store
 from ha.spec import Experiment, Scenario, Workload
 from ha.spec.load import load_topology
 

@@ -7,10 +7,10 @@ from collections.abc import Collection
 import msgspec
 import pytest
 
-from ha.balancer.backends import Backend, Pool
 from ha.cluster.system import KUBERNETES
 from ha.experiment.simulation import run_scenario
 from ha.history.result import Result
+from ha.model.balancer.backends import Backend, Pool
 from ha.spec import Experiment, Fault, Liveness, Scenario, Target, Workload
 from ha.spec.load import load_topology
 

@@ -12,9 +12,9 @@ import trio
 
 from ha.check.load import overload, unsent
 from ha.cluster.system import KUBERNETES
-from ha.controlplane.scheduler.scheduler import Scheduler
 from ha.experiment.simulation import HungError, run_scenario
 from ha.history import PhaseEvent
+from ha.model.controlplane.scheduler.scheduler import Scheduler
 from ha.spec import Experiment, Scenario, Workload
 from ha.spec.load import load_topology
 from ha.spec.timings import FAST

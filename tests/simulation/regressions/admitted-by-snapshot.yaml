@@ -1,5 +1,5 @@
 # A snapshot admitted a learner, whose response then confirmed a read. The monitor of reads did not count that response,
-# and reported a violation. A bug of ha.cluster.monitors.
+# and reported a violation. A bug of ha.selftest.monitors.
 apiVersion: ha/v1
 kind: Scenario
 name: admitted-by-snapshot

@@ -7,17 +7,17 @@ from msgspec.structs import replace
 
 from ha.cluster.system import KUBERNETES
 from ha.cluster.workloads import chores
-from ha.controlplane.apiserver import registry
-from ha.controlplane.controller_manager.cron_job import CronJobController
-from ha.controlplane.controller_manager.endpoints import EndpointsController
-from ha.controlplane.controller_manager.volume_protection import VolumeProtectionController
 from ha.experiment.simulation import run_scenario
 from ha.fuzz.cases import draw_root
 from ha.fuzz.paths import Step
 from ha.fuzz.tasks import Space
 from ha.history import ChoreEnd, PodChange
 from ha.http import ConnectionLost
-from ha.kube.election import LeaderElector
+from ha.model.controlplane.apiserver import registry
+from ha.model.controlplane.controller_manager.cron_job import CronJobController
+from ha.model.controlplane.controller_manager.endpoints import EndpointsController
+from ha.model.controlplane.controller_manager.volume_protection import VolumeProtectionController
+from ha.model.kube.election import LeaderElector
 from ha.spec import Fault, Target
 from ha.spec.load import load_topology
 

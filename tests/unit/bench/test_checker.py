@@ -9,7 +9,7 @@ import pytest
 from ha.bench.runner import bench
 from ha.spec import Benchmark
 from ha.spec.load import load
-from tests.unit.bench.test_measure import Listener
+from tests.unit.compare.test_measure import Listener
 
 FILE = """\
 apiVersion: ha/v1

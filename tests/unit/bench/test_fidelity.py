@@ -10,8 +10,8 @@ from rich.console import Console
 
 from ha.bench import fidelity
 from ha.bench.agreement import BAD_WRITES, DEGRADATION, OUTAGE, UNTIL_REPAIR, Cell, cells
-from ha.bench.measure import InterruptedBenchmarkError, Session
 from ha.bench.runner import bench
+from ha.compare.measure import InterruptedBenchmarkError, Session
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun, GroupOutage
 from ha.history.result import DegradedWindow
@@ -21,7 +21,7 @@ from ha.spec.engines import real_engines
 from ha.spec.fidelity import Fidelity
 from ha.spec.load import load_benchmark
 from ha.spec.problems import SpecError
-from tests.unit.bench.test_measure import Listener
+from tests.unit.compare.test_measure import Listener
 
 HEADER = "apiVersion: ha/v1\nkind: Benchmark\nname: small\nquestion: Does it agree?\n"
 COMPARISON = """\

@@ -7,7 +7,7 @@ import signal
 import pytest
 import trio
 
-from ha.bench.clusters import run_steps
+from ha.compare.clusters import run_steps
 
 
 def test_ctrl_c_waits_for_a_checkpoint_and_outranks_a_failed_cleanup() -> None:

@@ -6,15 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from ha.bench import bring_up, clusters, memory
+from ha.bench import bring_up, memory
 from ha.bench.runner import bench
+from ha.compare import clusters
 from ha.history.benchmark import BenchmarkResult
 from ha.spec import Topology
 from ha.spec.comparison import Comparison
 from ha.spec.engines import engine_of, real_engines
 from ha.spec.load import load_benchmark
 from ha.spec.problems import Problem, SpecError
-from tests.unit.bench.test_measure import Listener
+from tests.unit.compare.test_measure import Listener
 
 
 @pytest.mark.parametrize("name", ["api", "bring-up", "memory", "scale", "stacked-or-external"])

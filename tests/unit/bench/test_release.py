@@ -13,7 +13,7 @@ from ha.bench.programs import with_programs
 from ha.bench.runner import bench
 from ha.spec.load import load_benchmark
 from ha.spec.problems import SpecError
-from tests.unit.bench.test_measure import Listener
+from tests.unit.compare.test_measure import Listener
 
 PROGRAM = """\
 import os, sys, time

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from ha.cluster.workloads.chore_steps import chores, matches, parse_key, project, resolve
-from ha.kube.kinds import CRON_JOB, POD
+from ha.model.kube.kinds import CRON_JOB, POD
 
 _CONDITIONS = [{"type": "Ready", "status": "True"}, {"type": "Failed", "status": "False"}]
 

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from ha.cluster.plan import plan
 from ha.cluster.system import KUBERNETES
-from ha.etcd.real_etcd import arguments
 from ha.experiment.simulation import run_scenario
+from ha.model.etcd.real_etcd import arguments
 from ha.spec.load import load_topology, scenario
 from ha.spec.problems import SpecError
 from ha.world.real.external_programs import locate_programs

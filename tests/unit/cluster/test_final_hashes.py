@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from ha.cluster import final
-from ha.etcd.api import HashResult
+from ha.model.etcd.api import HashResult
 
 BEHIND = {"a": HashResult(1, 7, 0), "b": HashResult(2, 8, 0)}
 DIFFERENT = {"a": HashResult(1, 8, 0), "b": HashResult(2, 8, 0)}

@@ -11,7 +11,7 @@ from ha.cluster.binaries import first_binary, previous
 from ha.cluster.engines.control_plane import default_etcd_servers
 from ha.cluster.membership import by_name, with_members
 from ha.cluster.plan import Plan, plan
-from ha.etcd.api import Member
+from ha.model.etcd.api import Member
 from ha.spec import Step
 from ha.spec.load import scenario
 from ha.spec.machines import machines, spare_machines

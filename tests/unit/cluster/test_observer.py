@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from ha.balancer import State, Transition
-from ha.balancer.haproxy import BackendState
 from ha.cluster.observer import BackendTracker, LeaseTracker
+from ha.model.balancer import State, Transition
+from ha.model.balancer.haproxy import BackendState
 
 
 def changes(tracker: BackendTracker, *transitions: tuple[str, State, float], **up: bool) -> list[tuple[str, bool]]:

@@ -9,11 +9,11 @@ import msgspec
 import pytest
 import yaml
 
-from ha import balancer
 from ha.cluster.kubeconfig import kubeconfig
 from ha.cluster.plan import Plan, plan
 from ha.cluster.prometheus import prometheus_config
-from ha.node import kubelet
+from ha.model import balancer
+from ha.model.node import kubelet
 from ha.spec.load import load_topology
 from ha.spec.targets import components
 
@@ -201,7 +201,7 @@ def test_other_members_have_no_relays(name: str, settings: dict[str, Any]) -> No
 def test_pods_from_the_api_can_run_harmless_programs_only() -> None:
     """Every user of the machine can create Pods."""
     for node in ("control-plane-1", "worker-1"):
-        assert set(kubelet_of(planned("stacked-3"), node).images.values()) == {"ha.node.serve_hostname:serve"}
+        assert set(kubelet_of(planned("stacked-3"), node).images.values()) == {"ha.model.node.serve_hostname:serve"}
 
 
 def test_static_pods_request_the_resources_of_kubeadm() -> None:

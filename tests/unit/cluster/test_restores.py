@@ -10,11 +10,11 @@ import trio
 from ha.cluster.plan import plan
 from ha.cluster.restores import Restore
 from ha.cluster.shell import Shell
-from ha.etcd.api import Member
-from ha.etcd.backup import Backup, encode_backup
-from ha.etcd.data_directory import RESTORED_DATABASE
-from ha.etcd.machine import EtcdMachine
 from ha.history import Event
+from ha.model.etcd.api import Member
+from ha.model.etcd.backup import Backup, encode_backup
+from ha.model.etcd.data_directory import RESTORED_DATABASE
+from ha.model.etcd.machine import EtcdMachine
 from ha.spec import Step
 from ha.spec.load import load_topology
 from ha.system import EventLog, StepCall, StepFailedError

@@ -1,9 +1,9 @@
 from __future__ import annotations
 
-from ha.cluster.monitors import Sighting
 from ha.experiment.steering import Pause
 from ha.fuzz.features import State
 from ha.history import FaultEvent, MemberSample
+from ha.selftest.monitors import Sighting
 from tests.unit.report.sample import sample
 
 _NOTHING = Pause(at_s=1.0, cause=None, violations={}, digest="", events=[], operations=[], sightings=[])

@@ -8,16 +8,19 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from ha.bench.comparison import complete_rounds
-from ha.bench.outages import summarize
+from ha.compare.comparison import complete_rounds
+from ha.compare.outages import summarize
+from ha.compare.report import comparison
+from ha.compare.report import page as comparison_page
+from ha.compare.report import repairs as comparison_repairs
 from ha.history.comparison import ComparedRow, ComparisonResult
 from ha.history.result import Claim, Loss, Run
-from ha.report import comparison, comparison_page, comparison_repairs, junit, page, repair, repair_page, terminal
+from ha.report import junit, page, repair, repair_page, terminal
 from ha.report.finding import finding
 from ha.report.run_lanes import lane_groups
 from ha.spec import Step
 from ha.spec.load import load_scenario
-from tests.unit.report import compared
+from tests.unit.compare import compared
 from tests.unit.report.repair_sample import FAILED, MARKUP, NEW, STEPS, SURVIVORS, repaired
 from tests.unit.report.sample import VICTIM
 from tests.unit.report.views import printed

@@ -4,17 +4,19 @@ import pytest
 from msgspec import json
 from msgspec.structs import replace
 
-from ha.bench.outages import summarize
+from ha.compare.outages import summarize
+from ha.compare.report import comparison
+from ha.compare.report import page as comparison_page
 from ha.history import LeaderClaim
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult
 from ha.history.result import Checks, Result, SystemRecord, Window
-from ha.report import comparison, comparison_page, junit, page, terminal, text
+from ha.report import junit, page, terminal, text
 from ha.report.finding import finding
 from ha.report.leadership import Rivalry, rivalries
 from ha.report.run_lanes import lane_groups
 from ha.spec import Scenario
 from ha.spec.system_file import default_experiment
-from tests.unit.report.compared import comparison as of_clusters
+from tests.unit.compare.compared import comparison as of_clusters
 from tests.unit.report.system_sample import KUBERNETES_WORDS, TAKEOVER_S, system, system_run
 from tests.unit.report.views import Page, printed
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ha.balancer import Config, haproxy, keepalived, vrrp
+from ha.model.balancer import Config, haproxy, keepalived, vrrp
 from ha.spec.front_files import front_notes, keepalived_files
 from ha.spec.haproxy import read_haproxy
 from ha.spec.keepalived import Track, read_keepalived

@@ -226,7 +226,7 @@ async def test_the_cleanup_of_a_killed_process_has_no_outside_effect(autojump_cl
                 with pytest.raises(OSError, match="gone"):
                     await host.net.dial(Address(host.address, 7))
                 with pytest.raises(LookupError):
-                    await host.processes.start("other", "ha.node.pause:serve", b"{}")
+                    await host.processes.start("other", "ha.model.node.pause:serve", b"{}")
                 host.log("still here")
                 done.append("cleaned up")
 

@@ -1,0 +1,247 @@
+"""The rounds of a comparison, as batches that each boot one cluster. A batch runs on any machine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+import msgspec
+import trio
+
+from ha.cluster.system import KUBERNETES
+from ha.compare import outages, short_rounds
+from ha.compare.clusters import run_in_trio
+from ha.compare.measure import rotated
+from ha.concurrency import background
+from ha.experiment import processes, simulation
+from ha.experiment.branching import BranchingSimulator
+from ha.experiment.failures import unwrapped_errors
+from ha.history.comparison import FailureRun, MachinePairs, UndisturbedRun
+from ha.history.result import Result, Run, Window
+from ha.spec import Experiment, Scenario, Topology, Workload
+from ha.spec.comparison import Comparison, leaves_changes
+from ha.spec.system_file import default_workloads
+from ha.system import NoLeaderSeenError, NotReadyError, StartFailedError
+from ha.systems import system_of
+from ha.workload import NotSetUpError
+from ha.world.real.machine_load import sample_timers
+from ha.world.real.zygote.client import WorldLostError
+from ha.world.real.zygote.process import LeftoverError
+from ha.world.sim import EscapeError
+
+_UNDISTURBED = "undisturbed"
+_UNDISTURBED_S = 4.0
+_UNDISTURBED_LOAD = [Workload(type="register", clients=16, keys=100)]
+"""Clients in a closed loop, so that the figures show what the cluster can do."""
+_ROUNDS_PER_BOOT = 10
+"""Short rounds that share one simulated boot."""
+_STALL_S = 0.1
+"""A timer that fires this late shows a stall of the machine."""
+
+
+class Batch(msgspec.Struct, frozen=True):
+    """Scenarios that share one boot of their topology."""
+
+    rounds: range
+    scenarios: list[Scenario]
+    is_short: bool = False
+
+    @property
+    def name(self) -> str:
+        first, last = self.rounds[0] + 1, self.rounds[-1] + 1
+        rounds = f"round {first}" if first == last else f"rounds {first} to {last}"
+        topology = self.scenarios[0].topology.name
+        if self.is_short:
+            return f"short {rounds} on {topology}"
+        what = self.scenarios[0].experiment.name if len(self.scenarios) == 1 else "all failures"
+        return f"{rounds}: {what} on {topology}"
+
+    @property
+    def seed(self) -> int:
+        return self.rounds[0] + 1
+
+
+class Figures(msgspec.Struct, frozen=True, kw_only=True):
+    """What one batch measured."""
+
+    runs: list[FailureRun] = []
+    undisturbed: list[UndisturbedRun] = []
+    pairs: list[MachinePairs] = []
+    other_runs: list[FailureRun] = []
+
+
+class Outcome(msgspec.Struct, frozen=True):
+    """What a batch returns. `run`: a full run in the real world. `error`: why there is no result."""
+
+    figures: Figures
+    run: Run | None = None
+    error: str = ""
+
+
+def plan(spec: Comparison) -> list[Batch]:
+    """Return the batches of a comparison, in the order in which they start."""
+    return list(_simulated_batches(spec) if spec.world == "sim" else _real_batches(spec))
+
+
+def _real_batches(spec: Comparison) -> Iterator[Batch]:
+    for i in range(spec.rounds):
+        topologies, rounds = rotated(spec.shapes, i), range(i, i + 1)
+        if i < spec.first_short_round:
+            undisturbed = [_undisturbed_scenario(spec, one) for one in topologies if i == 0 and spec.has_failures]
+            yield from (Batch(rounds, [scenario]) for scenario in [*undisturbed, *_scenarios(spec, topologies)])
+        else:
+            yield from _short_batches(spec, topologies, rounds)
+
+
+def _short_batches(spec: Comparison, topologies: Sequence[Topology], rounds: range) -> Iterator[Batch]:
+    for topology in topologies:
+        if scenarios := [one for one in _scenarios(spec, [topology]) if not leaves_changes(one.experiment)]:
+            yield Batch(rounds, scenarios, is_short=True)
+
+
+def _simulated_batches(spec: Comparison) -> Iterator[Batch]:
+    """There are no undisturbed runs, because virtual time has no throughput."""
+    groups: list[list[Scenario]] = []
+    for scenarios in (_scenarios(spec, [topology]) for topology in spec.shapes):
+        shared = [one for one in scenarios if not leaves_changes(one.experiment)]
+        groups += filter(None, [shared, *([one] for one in scenarios if one not in shared)])
+    for i in range(spec.first_short_round):
+        yield from (Batch(range(i, i + 1), scenarios) for scenarios in groups)
+    for i in range(spec.first_short_round, spec.rounds, _ROUNDS_PER_BOOT):
+        rounds = range(i, min(i + _ROUNDS_PER_BOOT, spec.rounds))
+        yield from _short_batches(spec, spec.shapes, rounds)
+
+
+def _scenarios(spec: Comparison, topologies: Sequence[Topology]) -> list[Scenario]:
+    """Return the scenarios of all failures that can be injected. Rows with the same experiment share one."""
+    scenarios = [
+        spec.scenario(topology, failure)
+        for failure in spec.failures
+        for topology in topologies
+        if spec.obstacle(topology, failure) is None
+    ]
+    return list({scenario.name: scenario for scenario in scenarios}.values())
+
+
+def _undisturbed_scenario(spec: Comparison, topology: Topology) -> Scenario:
+    workloads = _UNDISTURBED_LOAD
+    if topology.system is not None:
+        workloads = [msgspec.structs.replace(one, rate_per_s=None) for one in default_workloads(topology.system)]
+    experiment = Experiment(
+        name=_UNDISTURBED,
+        claim="Nothing fails.",
+        topologies=[topology.name],
+        duration_s=_UNDISTURBED_S,
+        workloads=workloads,
+        faults=[],
+    )
+    return Scenario(
+        name=f"{_UNDISTURBED}-on-{topology.name}"[:63], topology=topology, experiment=experiment, world=spec.world
+    )
+
+
+def only_failovers(batch: Batch, finished: Sequence[Figures]) -> Batch:
+    """Drop the failures that stop writes until repair. Their outage only measures the duration of the fault."""
+    survived = {
+        (run.topology, run.experiment)
+        for figures in finished
+        for run in figures.runs
+        if "write" in run.outages and run.outages["write"].recovered
+    }
+    failovers = [one for one in batch.scenarios if (one.topology.name, one.experiment.name) in survived]
+    return msgspec.structs.replace(batch, scenarios=failovers)
+
+
+# ---- running
+
+
+def run_real(batch: Batch, repeat: str, directory: Path) -> Outcome:
+    """Run a batch in processes. Raises StartFailedError: a mistake in the file, which every run would repeat."""
+    try:
+        with unwrapped_errors():
+            return Outcome(_run_short(batch, directory)) if batch.is_short else _run_full(batch, directory, repeat)
+    except StartFailedError:
+        raise
+    except (NotReadyError, NotSetUpError, NoLeaderSeenError, WorldLostError, LeftoverError) as error:
+        return Outcome(without_result(batch, str(error)), error=str(error))
+
+
+def _run_short(batch: Batch, directory: Path) -> Figures:
+    if not batch.scenarios:
+        return Figures()
+    scenarios = rotated(batch.scenarios, batch.rounds[0])
+    return Figures(runs=run_in_trio(short_rounds.run_real, scenarios, batch.rounds[0], directory))
+
+
+def _run_full(batch: Batch, directory: Path, repeat: str) -> Outcome:
+    (scenario,) = batch.scenarios
+    run, stalls = run_in_trio(_run_watched, scenario, batch.seed, directory, repeat)
+    if scenario.experiment.name == _UNDISTURBED and not (scenario.experiment.faults or scenario.experiment.steps):
+        return Outcome(Figures(undisturbed=[_undisturbed(batch, run.result)]), run)
+    return Outcome(Figures(runs=[outages.summarize(run, scenario, batch.rounds[0], stalls=stalls)]), run)
+
+
+async def _run_watched(scenario: Scenario, seed: int, directory: Path, repeat: str) -> tuple[Run, list[Window]]:
+    """Run a scenario. Also return when the machine stalled, on the clock of the run."""
+    stalls: list[Window] = []
+
+    def record(late_s: float) -> None:
+        if late_s > _STALL_S:
+            now_s = trio.current_time() - start_s
+            stalls.append(Window(now_s - late_s, now_s))
+
+    async with background(partial(sample_timers, record)):
+        start_s = trio.current_time()
+        system = system_of(scenario.topology)
+        run = await processes.run_scenario(system, scenario, seed=seed, directory=directory, repeat=repeat)
+    return run, stalls
+
+
+def simulate(batch: Batch) -> Figures:
+    first = batch.scenarios[0]
+    try:
+        if leaves_changes(first.experiment):  # its cluster has spare machines from the start
+            with unwrapped_errors():
+                run, _ = simulation.run_scenario(KUBERNETES, first, seed=batch.seed)
+            return Figures(runs=[outages.summarize(run, first, batch.rounds[0])])
+        with unwrapped_errors(), closing(BranchingSimulator(KUBERNETES)) as simulator:
+            if batch.is_short:
+                return Figures(runs=short_rounds.simulate(batch.scenarios, batch.rounds))
+            runs = ((simulator.run(one, seed=batch.seed), one) for one in batch.scenarios)
+            return Figures(runs=[outages.summarize(run, scenario, batch.rounds[0]) for run, scenario in runs])
+    except (EscapeError, simulation.HungError, NotReadyError, NotSetUpError, NoLeaderSeenError) as error:
+        return without_result(batch, str(error))
+
+
+# ---- figures of one batch
+
+
+def without_result(batch: Batch, reason: str) -> Figures:
+    runs = [
+        FailureRun(
+            round=i,
+            topology=scenario.topology.name,
+            experiment=scenario.experiment.name,
+            seed=i + 1,
+            is_short=batch.is_short,
+            verdict="inconclusive",
+            reason=reason,
+        )
+        for i in batch.rounds
+        for scenario in batch.scenarios
+    ]
+    return Figures(runs=runs)
+
+
+def _undisturbed(batch: Batch, result: Result) -> UndisturbedRun:
+    counts = {group: found for group, found in result.operations.items() if found.ok}
+    return UndisturbedRun(
+        round=batch.rounds[0],
+        topology=result.topology,
+        per_s={group: found.ok / _UNDISTURBED_S for group, found in counts.items()},
+        p50_ms={group: found.p50_ms for group, found in counts.items() if found.p50_ms is not None},
+        p99_ms={group: found.p99_ms for group, found in counts.items() if found.p99_ms is not None},
+        memory_bytes=result.memory_total_bytes,
+    )

@@ -1,0 +1,89 @@
+"""How often a topology stops when its machines fail independently and equally often.
+
+A stacked machine has an API server and an etcd member, so losing it loses both. With external etcd they are on
+different machines: there are more machines, so more of them fail, but each loses less.
+
+The rule of `is_stopped` gives the probability in closed form, as a sum over the numbers of machines that are down. A
+Monte Carlo simulation of machines that fail and return checks it. Failovers are left out. So is the front:
+`ha.compare.report.yearly` adds both.
+"""
+
+from __future__ import annotations
+
+from math import comb
+
+import numpy as np
+from numpy.typing import NDArray
+
+from ha.spec import Topology
+
+SECONDS_PER_YEAR = 365.25 * 86400
+_YEARS = 50_000
+"""Length of the Monte Carlo simulation."""
+
+
+def is_stopped(topology: Topology, group: str, control_planes_down: int, members_down: int) -> bool:
+    """Return whether an operation group is stopped while these numbers of machines are down.
+
+    `members_down` is ignored with stacked etcd, where the members are on the control planes. Cached reads need an API
+    server. Everything else that uses the API needs a quorum of etcd as well.
+    """
+    if topology.etcd.topology == "stacked":
+        members_down = control_planes_down
+    if control_planes_down >= topology.count("control-plane"):
+        return True
+    members = topology.count(topology.etcd_role)
+    return group != "cached-read" and members - members_down < members // 2 + 1
+
+
+def probability(topology: Topology, group: str, machine_down: float) -> float:
+    """Return the probability that a group is stopped when each machine is down with probability `machine_down`."""
+    control_planes, members = topology.count("control-plane"), _own_machines(topology)
+
+    def exactly(down: int, of: int) -> float:
+        return comb(of, down) * machine_down**down * (1 - machine_down) ** (of - down)
+
+    return sum(
+        exactly(i, control_planes) * exactly(j, members)
+        for i in range(control_planes + 1)
+        for j in range(members + 1)
+        if is_stopped(topology, group, i, j)
+    )
+
+
+def simulated_share(topology: Topology, group: str, *, machine_down: float, repair_s: float, seed: int) -> float:
+    """Simulate machines that fail and return at random times. Returns the share of time for which a group is stopped.
+
+    `repair_s`: the mean time until a machine is back. Both times are exponentially distributed.
+    """
+    random = np.random.default_rng(seed)
+    end_s = _YEARS * SECONDS_PER_YEAR
+    between_s = repair_s * (1 - machine_down) / machine_down
+    times: list[NDArray[np.float64]] = []
+    changes: list[NDArray[np.int64]] = []
+    for role, machines in enumerate((topology.count("control-plane"), _own_machines(topology))):
+        for _ in range(machines):
+            failures = round(1.1 * end_s / (between_s + repair_s)) + 100  # more than fit into the time
+            lengths_s = np.empty(2 * failures)
+            lengths_s[::2] = random.exponential(between_s, failures)
+            lengths_s[1::2] = random.exponential(repair_s, failures)
+            times.append(np.cumsum(lengths_s))
+            # Columns: control planes and members that go down. A failure adds one, a repair subtracts one.
+            changes.append(np.tile(np.eye(2, dtype=np.int64)[role] * [[1], [-1]], (failures, 1)))
+    at_s = np.concatenate(times)
+    order = np.argsort(at_s, kind="stable")
+    at_s = np.minimum(at_s[order], end_s)
+    down = np.cumsum(np.concatenate(changes)[order], axis=0)
+    lasting_s = np.diff(at_s, append=end_s)
+    stopped_s = sum(
+        float(lasting_s[(down[:, 0] == i) & (down[:, 1] == j)].sum())
+        for i in range(topology.count("control-plane") + 1)
+        for j in range(_own_machines(topology) + 1)
+        if is_stopped(topology, group, i, j)
+    )
+    return stopped_s / end_s
+
+
+def _own_machines(topology: Topology) -> int:
+    """The number of machines that host only an etcd member."""
+    return topology.count("etcd") if topology.etcd.topology == "external" else 0

@@ -1,0 +1,1 @@
+"""Shows a comparison in the terminal, as CSV and as a page."""

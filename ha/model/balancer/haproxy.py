@@ -1,0 +1,201 @@
+"""Runs the real HAProxy in place of our load balancer, by replacing its own process with the executable.
+
+With `upstream`, the configuration is that of kubeadm's guide (kubernetes/kubeadm, docs/ha-considerations.md): round
+robin, one retry on another backend, and checks of ``/healthz``. A backend that goes down keeps its connections.
+It differs from the guide in three points:
+
+* The guide closes connections that are idle for 35 s. Upstream's clients never are, because they send an HTTP/2 ping
+  after 30 s. Ours speak HTTP/1.1 and would lose healthy watches, so there is no such timeout.
+* Checks verify the certificate of the backend, unless it is going to expire.
+* The first start waits for the API servers, as an operator can. Otherwise each would need `rise` checks to come up.
+
+Without `upstream`, it matches our hardened balancer as far as possible. A failed connection counts as a failed check
+and triggers the next one. Marking a backend down closes its connections. HAProxy has no degraded state: an API server
+that can only serve reads is down.
+
+With `file`, it runs the lines of a user's file that `ha.spec.haproxy` has kept, between our addresses.
+
+Like ours, it is one process with one thread. It reports its statistics as CSV on the port where ours reports JSON.
+
+Our own processes apply the faults of their links themselves, which HAProxy cannot do. So it connects from the address
+for external programs (`ha.world.external_source`), and the API servers apply the faults at their end.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Iterator, Mapping
+from shlex import quote
+from typing import NamedTuple
+
+import msgspec
+import trio
+
+from ha.model.balancer.checks import wait_healthy
+from ha.model.balancer.config import RETRIES, handshake_timeout_s
+from ha.model.balancer.config import Config as BalancerConfig
+from ha.spec.haproxy import HaproxyFile
+from ha.world import Address, Credentials, Host, external_source
+
+STATISTICS = "/stats;csv"
+"""The path of the statistics that `parse_statistics` reads."""
+_FILE = "haproxy.cfg"
+_POOL = "apiservers"
+_MAX_TIMEOUT = "24d"
+"""The longest timeout that HAProxy accepts."""
+_RECHECK_MS = 100
+_HOST = "kubernetes"
+"""A name in every API server's certificate. HAProxy 3.3 and newer verify the certificate against a check's Host."""
+
+
+class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    binary: str
+    """Path of the executable."""
+    balancer: BalancerConfig
+    stats_tls: Credentials | None = None
+    """TLS for the statistics port. Without client certificates, every user of the machine could read it."""
+
+
+class BackendState(NamedTuple):
+    up: bool
+    reason: str
+
+
+async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+    """Replace this process with HAProxy. Raises OSError if the executable cannot run."""
+    task_status.started()
+    if config.balancer.upstream and _FILE not in host.disk.list(""):
+        await _wait_backends(host, config.balancer)
+    text = configuration(config.balancer, host.address, host.subnet, config.stats_tls)
+    await host.disk.replace(_FILE, text.encode())
+    argv = [config.binary, "-db", "-f", _FILE]
+    host.log("executing HAProxy", argv=argv)
+    host.processes.execute(argv)
+
+
+async def _wait_backends(host: Host, config: BalancerConfig) -> None:
+    """Wait until all backends are healthy. After the first one, wait no longer than HAProxy's checks would take."""
+
+    async def wait(backend: str) -> None:
+        await wait_healthy(host, Address.parse(backend), config)
+        scope = nursery.cancel_scope
+        scope.deadline = min(scope.deadline, trio.current_time() + config.rise * config.check_interval_s)
+
+    async with trio.open_nursery() as nursery:
+        for backend in config.backends.values():
+            nursery.start_soon(wait, backend)
+
+
+def configuration(config: BalancerConfig, address: str, subnet: str, stats_tls: Credentials | None = None) -> str:
+    """The configuration file, for HAProxy 2.4 or newer on a node with this address and subnet."""
+    guard, address = "", "*" if config.virtual else address
+    if stats_tls is not None:
+        guard = f" ssl crt {quote(stats_tls.certificate)} verify required ca-file {quote(stats_tls.authority)}"
+    if config.file is None:
+        proxy = _default_proxy(config, address, subnet)
+    else:
+        proxy = "".join(f"{line}\n" for line in _users_proxy(config, config.file, address, subnet))
+    return f"""\
+global
+    nbthread 1
+    no strict-limits  # a maxconn may exceed what this account can open
+    ssl-load-extra-del-ext  # the key of NAME.crt is in NAME.key
+
+{proxy}
+defaults
+    mode http
+
+frontend statistics
+    bind {address}:{config.stats_port}{guard}
+    timeout client {_ms(config.close_timeout_s)}ms
+    monitor-uri /readyz
+    stats enable
+    stats uri /stats
+"""
+
+
+def _users_proxy(config: BalancerConfig, file: HaproxyFile, address: str, subnet: str) -> Iterator[str]:
+    tls = config.check_tls
+
+    def text(words: list[str]) -> str:
+        if tls is None:
+            words = ["tcp-check" if one == "ssl-hello-chk" else one for one in words if one not in ("ssl", "check-ssl")]
+        return " ".join(map(_escape, words))
+
+    for kind, lines in file.sections:
+        yield kind + {"frontend": " control-plane", "backend": f" {_POOL}", "listen": f" {_POOL}"}.get(kind, "")
+        yield from (f"    {text(words)}" for words in lines)
+        if kind in ("frontend", "listen"):
+            yield f"    bind {address}:{config.port}"
+        if kind == "frontend":
+            yield f"    default_backend {_POOL}"
+    yield f"    source {external_source(subnet)}"
+    for (name, backend), server in zip(config.backends.items(), file.servers, strict=True):
+        verify = f"required ca-file {quote(tls.authority)}" if tls and server.verifies else "none"
+        yield f"    server {name} {backend} {text(server.options)} verify {verify}"
+
+
+def _escape(word: str) -> str:
+    """Return a word that HAProxy reads as one word, without variables and comments."""
+    return re.sub(r"""[\x00-\x20"'#$\\]""", lambda match: f"\\x{ord(match[0]):02x}", word)
+
+
+def _default_proxy(config: BalancerConfig, address: str, subnet: str) -> str:
+    interval_ms, timeout_ms = _ms(config.check_interval_s), _ms(config.check_timeout_s)
+    recheck_ms = min(_RECHECK_MS, max(1, interval_ms // 4))
+    tls, up_interval_ms = "", interval_ms
+    if config.check_tls is not None:
+        # TLS 1.2 resumes sessions cheaply: see `ha.world.real.tls`.
+        verify = "none" if config.check_tls.accepts_expired else f"required ca-file {quote(config.check_tls.authority)}"
+        tls = f" check-ssl ssl-max-ver TLSv1.2 verify {verify}"
+        up_interval_ms = max(interval_ms, timeout_ms)  # HAProxy also uses it as the timeout of the handshake
+    if config.upstream:
+        retries, balance = f"retries {RETRIES}\n    option redispatch", "roundrobin"
+        up_interval_ms, recheck_ms, reactions = max(interval_ms, _ms(handshake_timeout_s(config))), interval_ms, ""
+    else:
+        retries, balance = f"retries {max(1, len(config.backends) - 1)}\n    option redispatch 1", "leastconn"
+        reactions = " observe layer4 error-limit 1 on-error fail-check on-marked-down shutdown-sessions"
+    servers = "\n".join(f"    server {name} {backend} check{tls}" for name, backend in config.backends.items())
+    return f"""\
+defaults
+    mode tcp
+    timeout connect {_ms(config.connect_timeout_s)}ms
+    timeout check {timeout_ms}ms
+    timeout client {_MAX_TIMEOUT}
+    timeout server {_MAX_TIMEOUT}
+    timeout client-fin {_ms(config.close_timeout_s)}ms
+    timeout server-fin {_ms(config.close_timeout_s)}ms
+    {retries}
+    option splice-auto
+
+frontend control-plane
+    bind {address}:{config.port}
+    default_backend {_POOL}
+
+backend {_POOL}
+    balance {balance}
+    source {external_source(subnet)}
+    option httpchk
+    http-check send meth GET uri {config.check_path} ver HTTP/1.1 hdr Host {_HOST} hdr User-Agent haproxy
+    http-check expect status 200
+    default-server inter {up_interval_ms}ms fastinter {recheck_ms}ms downinter {interval_ms}ms fall {config.fall} \
+rise {config.rise}{reactions}
+{servers}
+"""
+
+
+def parse_statistics(text: str) -> Mapping[str, BackendState]:
+    """Backends by name, from the response to `STATISTICS`."""
+    states = {}
+    for line in csv.DictReader(text.removeprefix("# ").splitlines()):
+        if line["pxname"] == _POOL and line["svname"] not in ("FRONTEND", "BACKEND"):
+            details = (line["status"], line["check_status"], line["last_chk"])
+            states[line["svname"]] = BackendState(
+                line["status"].startswith(("UP", "no check", "DRAIN")), " ".join(filter(None, details))
+            )
+    return states
+
+
+def _ms(seconds: float) -> int:
+    return max(1, round(seconds * 1000))

@@ -1,0 +1,99 @@
+"""A comparison with clients that keep their connection, beside those that reconnect."""
+
+from __future__ import annotations
+
+from io import StringIO
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+from rich.console import Console
+
+from ha.bench.fidelity import read_recording
+from ha.compare.outages import with_both_clients
+from ha.compare.report import page as comparison_page
+from ha.compare.report.cells import Cell
+from ha.compare.report.comparison import advice, render, write_groups
+from ha.experiment.settling import is_settled
+from ha.history import Operation
+from ha.history.comparison import KEPT_WRITE, ComparisonResult, FailureRun, GroupOutage
+from ha.history.result import DegradedWindow, FaultRecord, Window
+from ha.spec.comparison import Settling
+from ha.spec.load import load, load_benchmark
+from tests.unit.compare.test_comparison import degraded, outage, result
+from tests.unit.compare.test_outages import failing_third, request
+
+SINGLE_FAILURES = (
+    "kill-etcd-leader silence-follower isolate-etcd-leader pause-etcd-leader freeze-follower cut-follower-from-peers "
+    "kill-control-plane"
+)
+
+
+def _both(fresh_until_s: float, kept_until_s: float) -> list[Operation]:
+    """From 1 s on, a third of the writes fail. Of the kept connections, it is always the same one."""
+    kept = [replace(one, workload="create-2", connection=i % 3) for i, one in enumerate(failing_third(kept_until_s))]
+    return [*(replace(one, workload="create") for one in failing_third(fresh_until_s)), *kept]
+
+
+def _measure(operations: list[Operation]) -> dict[str, GroupOutage]:
+    spec = load_benchmark("stacked-or-external")
+    run = FailureRun(round=0, topology="t", experiment="e", seed=1, verdict="pass", reason="")
+    fault = FaultRecord(
+        index=0, fault="kill", target="", nodes=["control-plane-1"], injected_s=1.0, undone_s=15.0, attested=True
+    )
+    scenario = spec.scenario(spec.shapes[0], spec.failures[0])
+    return with_both_clients(run, scenario, [fault], operations, Window(0.0, 20.0)).outages
+
+
+@pytest.mark.parametrize(("fresh_s", "kept_s", "ended_s"), [(3, 3, 5), (3, 14, 16), (3, 20, 19), (20, 20, 7)])
+def test_fault_lasts_for_kept_connections_unless_it_needs_the_repair(fresh_s: int, kept_s: int, ended_s: int) -> None:
+    rule = Settling(slow_s=0.2, calm_s=2, hold_s_min=3, writes_s_max=6, hold_s_max=8, resume_s_max=1, kept_s_max=18)
+    operations = [*_both(fresh_s, kept_s), request("create", 9.5, 10.0)]  # one slow write changes nothing
+    assert next(s for s in range(20) if is_settled(operations, rule, since_s=1, now_s=s, kept=["create-2"])) == ended_s
+
+
+def test_each_kind_of_client_has_its_own_figures() -> None:
+    found = _measure(_both(3, 11))
+    assert Cell(outages=[found["write"]], lengths_s=[0.0]).brief == ["34 % fail for 1.9 s"]
+    assert found[KEPT_WRITE].longest_degradation.length_s == pytest.approx(10, abs=0.2)
+    assert found[KEPT_WRITE].single_client_s == pytest.approx(10, abs=0.2)
+
+
+@pytest.mark.parametrize(("fresh_s", "until_repair"), [(3, False), (15, True)])
+def test_kept_connection_needs_no_repair_while_a_probe_may_free_it(fresh_s: int, *, until_repair: bool) -> None:
+    assert _measure(_both(fresh_s, 15))[KEPT_WRITE].degraded_until_repair == until_repair
+
+
+def _compared(small_s: float, large_s: float) -> ComparisonResult:
+    """Clients that reconnect notice no difference."""
+    rows = {name: {"small": degraded(5), "large": degraded(5)} for name in SINGLE_FAILURES.split()}
+    found = result(rows, {"small": 300, "large": 300})
+    kept = {name: replace(degraded(s), single_client_s=s) for name, s in (("small", small_s), ("large", large_s))}
+    return replace(found, runs=[replace(r, outages={**r.outages, KEPT_WRITE: kept[r.topology]}) for r in found.runs])
+
+
+@pytest.mark.parametrize(("small_s", "large_s", "winner"), [(98, 3, "large"), (3, 98, "small")])
+def test_advice_follows_the_clients_in_go(small_s: float, large_s: float, winner: str) -> None:
+    found = _compared(small_s, large_s)
+    equal = replace(found, topologies=[replace(found.topologies[0], name=name) for name in ("small", "large")])
+    assert advice(found)[0].startswith(f"Choose {winner}:")
+    assert advice(equal)[0].startswith(f"Choose {winner}:")
+
+
+def test_tables_show_clients_in_go_first() -> None:
+    found = _compared(98, 3)
+    Console(file=(screen := StringIO()), width=80).print(render(found))
+    for shown in (screen.getvalue(), comparison_page.render(found)):
+        assert shown.index("one client down for 98 s") < shown.index("for 5 s")
+    assert comparison_page.table(found).splitlines()[2].endswith(",98")
+    assert write_groups(result({"Lose one": {"small": outage(1)}}, {})) == ["write"]
+
+
+def test_share_and_length_are_each_a_median() -> None:
+    windows = [DegradedWindow(0, length_s, 100, bad, 0) for length_s, bad in ((11, 26), (13, 22), (15, 30))]
+    rounds = [replace(outage(0), degraded=[one]) for one in windows]
+    assert Cell(outages=rounds, lengths_s=[0.0]).degradation == "26 % fail for 13 s"
+
+
+def test_fidelity_accepts_the_published_recording() -> None:
+    assert read_recording(load(Path(__file__).parents[3] / "docs/benchmarks/fidelity.yaml")).world == "real"
