@@ -17,7 +17,8 @@ from ha.check.degradation import degradation
 from ha.history import Operation
 from ha.history.result import ClientFigures, Unavailability
 from ha.spec import Scenario
-from ha.spec.workloads import WORKLOADS, by_name
+from ha.spec.workload_kinds import WORKLOADS
+from ha.spec.workloads import by_name
 
 _PAUSES_MAX = 5
 """One client sends only a part of the requests, so its outage may have longer pauses: up to this many times."""

@@ -34,7 +34,7 @@ from ha.history.comparison import FailureRun
 from ha.history.result import Window
 from ha.spec import Experiment, Fault, Scenario
 from ha.spec.faults import INSTANT
-from ha.spec.workloads import WORKLOADS
+from ha.spec.workload_kinds import WORKLOADS
 from ha.system import bring_up
 from ha.workload import LoadGenerator
 from ha.world import Host, Random, World, sim

@@ -12,21 +12,7 @@ from statistics import median
 
 import msgspec
 
-from ha.compare.report import (
-    cells as comparison_cells,
-)
-from ha.compare.report import (
-    comparison,
-)
-from ha.compare.report import (
-    page as comparison_page,
-)
-from ha.compare.report import (
-    repairs as comparison_repairs,
-)
-from ha.compare.report import (
-    yearly as comparison_yearly,
-)
+from ha.compare.report import cells, comparison, page, repairs, yearly
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import KEPT_WRITE, ComparedRow, ComparisonResult
 from ha.report import text
@@ -47,12 +33,12 @@ def markdown() -> str:
 
 def report(name: str) -> str:
     """The page with the evidence of a recorded comparison."""
-    return comparison_page.render(_load(name))
+    return page.render(_load(name))
 
 
 def data(name: str) -> str:
     """The runs of a recorded comparison as CSV."""
-    return comparison_page.table(_load(name))
+    return page.table(_load(name))
 
 
 def _load(name: str) -> ComparisonResult:
@@ -74,7 +60,7 @@ def table(result: ComparisonResult, group: str = "") -> Iterator[str]:
 def _cell(result: ComparisonResult, row: ComparedRow, topology: str, group: str) -> str:
     if topology in row.obstacles:
         return "not measured"
-    parts = comparison_cells.cell(result, row, topology, group).brief
+    parts = cells.cell(result, row, topology, group).brief
     return "; ".join(f"**{part}**" if part.endswith("until repair") else part for part in parts)
 
 
@@ -121,7 +107,7 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult, remedies: Com
         "- *Until repair*: the effect [outlasted the timeouts](../how-to/compare.md#how-long-a-fault-lasts) that could",
         "  end it.",
         "- *One client down*: the longest time in which one client in Go had no successful write.",
-        "- Each time and each share is the median of its own values, so they may come from different rounds.",
+        "- Each time and each share is a separate median, so they may come from different rounds.",
         "- A stacked API server uses only its local member here. If it lists all, a faulty member affects every one.",
         "",
         *_evidence(MEASURED, measured),
@@ -130,10 +116,10 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult, remedies: Com
         "",
         *table_rows(
             ["", *(one.name for one in measured.topologies)],
-            ([name, *figures] for name, figures in comparison_yearly.parts(measured)),
+            ([name, *figures] for name, figures in yearly.parts(measured)),
         ),
         "",
-        f"{comparison_yearly.assumptions(measured)} These are assumptions, not statistics.",
+        f"{yearly.assumptions(measured)} These are assumptions, not statistics.",
         "Failovers and degradation come from the runs above. *Until repair* counts for the whole repair time.",
         "",
         *(_repairs(_load(REPAIRS)) if REPAIRS in published() else ()),
@@ -172,12 +158,9 @@ def _section(name: str, title: str, introduction: str) -> Iterator[str]:
 
 def _repairs(result: ComparisonResult) -> Iterator[str]:
     names = [one.name for one in result.topologies]
-    rows = (
-        [row.title, *("; ".join(comparison_repairs.cost(result, row, name)) for name in names)]
-        for row in result.repairs
-    )
+    rows = ([row.title, *("; ".join(repairs.cost(result, row, name)) for name in names)] for row in result.repairs)
     yield from ["## What a repair costs", "", f"Under load, {comparison.measured(result)}:", ""]
-    yield from [*table_rows(["", *names], rows), "", comparison_repairs.NOTE, ""]
+    yield from [*table_rows(["", *names], rows), "", repairs.NOTE, ""]
     yield from [*_evidence(REPAIRS, result), ""]
 
 
@@ -185,7 +168,7 @@ def _remedies(result: ComparisonResult) -> Iterator[str]:
     usual, paired = (one.name for one in result.topologies)
 
     def cost(topology: str, experiment: str) -> str:
-        return "; ".join(comparison_cells.outages(result, topology, experiment, result.main_group).brief)
+        return "; ".join(cells.outages(result, topology, experiment, result.main_group).brief)
 
     yield from [
         "## Remedies for a frozen member",

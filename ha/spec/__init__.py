@@ -49,9 +49,9 @@ from ha.spec.vocabulary import (
     StepName,
     TimingsName,
     TimingsPreset,
-    WorkloadType,
     WorldName,
 )
+from ha.spec.workload_kinds import WorkloadType
 
 __all__ = [
     "PHASES",

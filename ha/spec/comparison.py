@@ -19,7 +19,8 @@ from ha.spec.override import fit_timings, override_topology, scale_rates, scale_
 from ha.spec.problems import Problems, Report, report_duplicates
 from ha.spec.timings import UPSTREAM, Timings, frozen_restart_s, nearest_preset, time_factor
 from ha.spec.vocabulary import Behaviour, Engine, TimingsPreset, WorldName
-from ha.spec.workloads import WORKLOADS, check_workload_fields
+from ha.spec.workload_kinds import WORKLOADS
+from ha.spec.workloads import check_workload_fields
 
 _RATE_FACTORS = {"fast": 1.0, "upstream": 0.2}
 """By timings. Runs with upstream timings take ten times as long, but a tenth of the rate would miss short outages."""

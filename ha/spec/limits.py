@@ -14,7 +14,7 @@ from ha.spec.comparison import Comparison
 from ha.spec.durations import format_duration
 from ha.spec.model import Experiment, Fault, Workload
 from ha.spec.problems import Problems, Report
-from ha.spec.workloads import WORKLOADS
+from ha.spec.workload_kinds import WORKLOADS
 
 MAX_FAULTS = 10_000
 MAX_STEPS = 1000

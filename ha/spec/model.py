@@ -39,9 +39,9 @@ from ha.spec.vocabulary import (
     Seed,
     TimingsName,
     TimingsPreset,
-    WorkloadType,
     WorldName,
 )
+from ha.spec.workload_kinds import WORKLOADS, WorkloadType, taking
 
 
 class NodeGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -188,72 +188,31 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         return "etcd" if self.etcd.topology == "external" else "control-plane"
 
 
-_RATES_PER_S: dict[WorkloadType, float] = {
-    "cached-read": 50,
-    "service": 100,
-    "rollout": 1,
-    "replacement": 1,
-    "eviction": 1,
-    "churn": 1,
-    "query": 50,
-}
-"""By type of workload: the rate if a file sets none."""
-
-
 class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Clients of one type. With a rate the loop is open: requests arrive at that rate, however long the responses take.
     Without one it is closed: each client sends its next request as soon as it has a response.
     """
 
     type: Annotated[
-        WorkloadType,
-        Meta(
-            description="register: read, write and compare-and-set a few ConfigMaps. create: create ConfigMaps, which "
-            "must all exist in the end. cached-read: read ConfigMaps from the caches of the API servers. service: send "
-            "HTTP requests to a Service, through kube-proxy. rollout: create Deployments and wait for their Pods. "
-            "replacement: delete Pods of a Deployment and wait for new ones. deployment: run the Pods of a Deployment. "
-            "stateful-set: run the Pods of a StatefulSet. "
-            "eviction: evict all Pods of a Deployment whose disruption budget allows one. "
-            "churn: create and delete the Pods of a Service, more than fit on the nodes. "
-            "chores: run rollouts, Jobs, volumes and quotas, which must all finish. "
-            "query: send requests with rare options, whose responses only the monitors check. "
-            "store: use all of etcd's API; each client talks to one member. put: put unique keys into etcd, which must "
-            "all exist in the end. lock: hold locks in etcd with leases. watch: watch everything that the other "
-            "workloads write, at single members, at all members and at the API. A System takes register (read and "
-            "write a few keys), set (add unique elements, which must all exist in the end) and list-append "
-            "(transactions that read and append to a few lists)."
-        ),
+        WorkloadType, Meta(description=" ".join(f"{name}: {kind.summary}." for name, kind in WORKLOADS.items()))
     ]
     clients: Annotated[
-        int,
-        Meta(
-            ge=1,
-            le=256,
-            description="The number of concurrent clients or watchers. Not for deployment, stateful-set, replacement, "
-            "eviction, churn, chores.",
-        ),
+        int, Meta(ge=1, le=256, description=f"{taking('clients')}: the number of concurrent clients or watchers.")
     ] = 4
     rate_per_s: Annotated[
         Rate | None,
         Meta(
-            description="Operations per second of all clients together. Default: 50 for cached-read and query, "
-            "100 for service, 1 for rollout, replacement, eviction and churn, otherwise a closed loop. "
+            description="Operations per second of all clients together. Default: "
+            + "".join(f"{kind.rate_per_s} for {name}, " for name, kind in WORKLOADS.items() if kind.rate_per_s)
+            + "otherwise a closed loop. "
             "deployment, stateful-set: how many times per second to scale it to a random number of replicas. "
             "Default: never."
         ),
     ] = field(name="rate", default=None)
-    keys: Annotated[
-        int,
-        Meta(ge=1, le=10000, description="register, store, lock, list-append: the number of keys, locks or lists."),
-    ] = 10
-    replicas: Annotated[
-        int,
-        Meta(
-            ge=1,
-            le=100,
-            description="deployment, stateful-set, service, rollout, replacement, eviction: the number of Pods.",
-        ),
-    ] = 4
+    keys: Annotated[int, Meta(ge=1, le=10000, description=f"{taking('keys')}: the number of keys, locks or lists.")] = (
+        10
+    )
+    replicas: Annotated[int, Meta(ge=1, le=100, description=f"{taking('replicas')}: the number of Pods.")] = 4
     value_bytes: Annotated[
         int,
         Meta(ge=1, le=100_000, description="put: the size of a value. A value is never shorter than its unique name."),
@@ -266,7 +225,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     connection: Annotated[
         Literal["fresh", "kept"],
         Meta(
-            description="register, create, cached-read on Kubernetes. fresh: a client connects again after every "
+            description=f"{taking('connection')} on Kubernetes. fresh: a client connects again after every "
             "failed request. kept: a client keeps its HTTP/2 connection, as client-go does, and sends its share of the "
             "rate without waiting for responses. A run may have one workload of a type with each value."
         ),
@@ -275,7 +234,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     @property
     def pace_per_s(self) -> float | None:
         """The rate, or the default one of the type. None: a closed loop."""
-        return self.rate_per_s or _RATES_PER_S.get(self.type)
+        return self.rate_per_s or WORKLOADS[self.type].rate_per_s
 
 
 class Liveness(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -25,7 +25,8 @@ from ha.spec.target_rules import check_target
 from ha.spec.targets import Targets, count_taken, is_fixed
 from ha.spec.timings import Timings, nearest_preset
 from ha.spec.vocabulary import CLIENTS, Phase, SafetyChecker
-from ha.spec.workloads import SYSTEM_ONLY, WORKLOADS, check_measurable, check_on_kubernetes, check_workload_fields
+from ha.spec.workload_kinds import WORKLOADS
+from ha.spec.workloads import SYSTEM_ONLY, check_measurable, check_on_kubernetes, check_workload_fields
 
 _CHECKERS_OF_API: Collection[SafetyChecker] = ("watch-cache", "takeovers", "pods", "ejection")
 _PHASES_OF_API: Collection[Phase] = (

@@ -13,7 +13,8 @@ import msgspec
 from msgspec import Meta, field
 
 from ha.spec.sites import Sites
-from ha.spec.vocabulary import Name, Period, SafetyChecker, WorkloadType
+from ha.spec.vocabulary import Name, Period, SafetyChecker
+from ha.spec.workload_kinds import WorkloadType
 
 Text: TypeAlias = Annotated[str, Meta(extra={"format": "text"})]
 """Any scalar of YAML as the file spells it, so that ``8000`` and ``true`` need no quotes."""

@@ -13,7 +13,8 @@ from ha.spec.problems import Problem, Report, SpecError, join_or, nearest, repor
 from ha.spec.system import CLIENT_OPTIONS, CLIENT_WORKLOADS, PROMISES, ClientSpec, Probe, RoleSpec, SystemSpec
 from ha.spec.targets import is_about_leader
 from ha.spec.templates import INHERITED, Scope, TemplateError, expand
-from ha.spec.vocabulary import CLIENTS, FaultName, WorkloadType
+from ha.spec.vocabulary import CLIENTS, FaultName
+from ha.spec.workload_kinds import WorkloadType
 from ha.spec.workloads import single_client_limits
 
 NODES_MAX = 100

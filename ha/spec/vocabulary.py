@@ -181,26 +181,6 @@ MutantName: TypeAlias = Literal[
 """Implemented in `ha.selftest.mutants`."""
 
 Direction: TypeAlias = Literal["both", "inbound", "outbound"]
-WorkloadType: TypeAlias = Literal[
-    "register",
-    "create",
-    "cached-read",
-    "service",
-    "rollout",
-    "replacement",
-    "deployment",
-    "stateful-set",
-    "eviction",
-    "churn",
-    "chores",
-    "query",
-    "store",
-    "put",
-    "lock",
-    "watch",
-    "set",
-    "list-append",
-]
 OperationGroup: TypeAlias = Literal["write", "read", "cached-read", "service", "rollout", "replacement"]
 """What users notice when it fails. ``write`` includes every operation on the store that is no read."""
 WorldName: TypeAlias = Literal["real", "sim"]

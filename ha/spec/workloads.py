@@ -6,69 +6,15 @@ An expectation that no workload can measure would make every run inconclusive, s
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple, get_args
+from collections.abc import Collection, Sequence
+from typing import get_args
 
 from ha.spec.model import Experiment, Workload
 from ha.spec.problems import Report, join_or, report_duplicates
-from ha.spec.vocabulary import Engine, OperationGroup, SafetyChecker, WorkloadType
+from ha.spec.vocabulary import Engine, OperationGroup
+from ha.spec.workload_kinds import WORKLOADS, WorkloadType
 
-
-class WorkloadKind(NamedTuple):
-    fields: frozenset[str]
-    """Its fields besides type."""
-    operations: tuple[OperationGroup, ...] = ()
-    """The groups of its operations."""
-    api: bool = True
-    """Whether it needs an API server."""
-    checkers: frozenset[SafetyChecker] = frozenset()
-    """Checkers that need the records of this workload, or of another one with the same checker."""
-
-
-WORKLOADS: Mapping[WorkloadType, WorkloadKind] = {
-    "register": WorkloadKind(
-        frozenset({"clients", "rate", "keys", "reads", "connection"}),
-        operations=("write", "read"),
-        checkers=frozenset({"linearizability"}),
-    ),
-    "create": WorkloadKind(
-        frozenset({"clients", "rate", "connection"}), operations=("write",), checkers=frozenset({"linearizability"})
-    ),
-    "cached-read": WorkloadKind(frozenset({"clients", "rate", "connection"}), ("cached-read",)),
-    "service": WorkloadKind(frozenset({"clients", "rate", "replicas"}), ("service",)),
-    "rollout": WorkloadKind(frozenset({"clients", "rate", "replicas"}), ("rollout",)),
-    "replacement": WorkloadKind(frozenset({"rate", "replicas"}), ("replacement",)),
-    "deployment": WorkloadKind(frozenset({"replicas", "rate"})),
-    "stateful-set": WorkloadKind(frozenset({"replicas", "rate"})),
-    "eviction": WorkloadKind(frozenset({"replicas", "rate"})),
-    "churn": WorkloadKind(frozenset({"rate"}), checkers=frozenset({"endpoints"})),
-    "chores": WorkloadKind(frozenset(), checkers=frozenset({"chores"})),
-    "query": WorkloadKind(frozenset({"clients", "rate"}), api=False),
-    "store": WorkloadKind(
-        frozenset({"clients", "rate", "keys"}),
-        operations=("write", "read"),
-        api=False,
-        checkers=frozenset({"store-model", "leases"}),
-    ),
-    "put": WorkloadKind(
-        frozenset({"clients", "rate", "value_bytes", "batch"}),
-        operations=("write",),
-        api=False,
-        checkers=frozenset({"store-model"}),
-    ),
-    "lock": WorkloadKind(
-        frozenset({"clients", "rate", "keys"}),
-        operations=("write",),
-        api=False,
-        checkers=frozenset({"store-model", "leases", "locks"}),
-    ),
-    "watch": WorkloadKind(frozenset({"clients"}), api=False, checkers=frozenset({"watch-guarantees"})),
-    "set": WorkloadKind(frozenset({"clients", "rate"}), ("write",), api=False),
-    "list-append": WorkloadKind(
-        frozenset({"clients", "rate", "keys"}), ("write", "read"), api=False, checkers=frozenset({"transactions"})
-    ),
-}
-SYSTEM_ONLY: tuple[WorkloadType, ...] = ("set", "list-append")
+SYSTEM_ONLY = tuple(name for name, kind in WORKLOADS.items() if "kubernetes" not in kind.drivers)
 """The workloads that Kubernetes does not run."""
 _ALL_FIELDS = sorted(frozenset().union(*(kind.fields for kind in WORKLOADS.values())))
 

@@ -1,6 +1,6 @@
 """The workloads of Kubernetes. Clients of the API go through the load balancer, clients of etcd use its members.
 
-drivers       the table of all types of workloads; each type has a module
+drivers       builds the driver of a workload; each type has a module, and a row in `ha.spec.workload_kinds`
 pods          deploys Pods and waits for them
 context       what every workload gets, and helpers to run clients
 clients       clients of the API and of etcd members

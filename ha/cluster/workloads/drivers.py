@@ -5,46 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from ha.cluster.workloads.cached_read import CachedRead
-from ha.cluster.workloads.chores import Chores
-from ha.cluster.workloads.churn import Churn
 from ha.cluster.workloads.context import ClusterContext
-from ha.cluster.workloads.create import Create
-from ha.cluster.workloads.deployment import Deployment, StatefulSet
-from ha.cluster.workloads.eviction import Eviction
-from ha.cluster.workloads.lock import lock_driver
-from ha.cluster.workloads.put import put_driver
-from ha.cluster.workloads.query import Query
-from ha.cluster.workloads.register import Register
-from ha.cluster.workloads.rollout import Replacement, Rollout
-from ha.cluster.workloads.service import Service
-from ha.cluster.workloads.store import Store
-from ha.cluster.workloads.watch import Watch
 from ha.history import Operation
 from ha.history.watch import WatchRecord
 from ha.model.kube.http2.transport import READ_IDLE_S
 from ha.spec import Workload, WorkloadType
+from ha.spec.workload_kinds import import_drivers
 from ha.workload.load import PATIENCE_S, Context, Driver, LoadGenerator
 from ha.world import Address, Host
 
-DRIVERS: Mapping[WorkloadType, Callable[[ClusterContext], Driver]] = {
-    "register": Register,
-    "create": Create,
-    "cached-read": CachedRead,
-    "service": Service,
-    "rollout": Rollout,
-    "replacement": Replacement,
-    "deployment": Deployment,
-    "stateful-set": StatefulSet,
-    "eviction": Eviction,
-    "churn": Churn,
-    "chores": Chores,
-    "query": Query,
-    "store": Store,
-    "put": put_driver,
-    "lock": lock_driver,
-    "watch": Watch,
-}
+DRIVERS: Mapping[WorkloadType, Callable[[ClusterContext], Driver]] = import_drivers("kubernetes", __package__)
 
 
 def driver(

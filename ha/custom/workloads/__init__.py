@@ -12,19 +12,13 @@ list_append  transactions on lists
 from collections.abc import Callable, Mapping
 
 from ha.custom.workloads.base import requires_rate
-from ha.custom.workloads.elements import SetDriver
-from ha.custom.workloads.list_append import ListAppendDriver
-from ha.custom.workloads.register import RegisterDriver
 from ha.custom.workloads.sessions import PROGRAM, Deployment
+from ha.spec.workload_kinds import import_drivers
 from ha.workload import Context, Driver
 
 __all__ = ["PROGRAM", "Deployment", "driver", "requires_rate"]
 
-_DRIVERS: Mapping[str, Callable[[Context, Deployment], Driver]] = {
-    "register": RegisterDriver,
-    "set": SetDriver,
-    "list-append": ListAppendDriver,
-}
+_DRIVERS: Mapping[str, Callable[[Context, Deployment], Driver]] = import_drivers("custom", __package__)
 
 
 def driver(context: Context, deployment: Deployment) -> Driver:
