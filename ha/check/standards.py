@@ -11,8 +11,9 @@ from ha.check.checker import Checker, RecordedRun
 from ha.history import Operation
 from ha.history.result import ArrivalCounts, Claim
 from ha.spec import Scenario
+from ha.spec.workload_kinds import WORKLOADS
 
-UNPACED = ("deployment", "stateful-set", "rollout", "replacement", "eviction", "churn", "chores", "query", "watch")
+UNPACED = tuple(name for name, kind in WORKLOADS.items() if set(kind.operations) <= {"rollout", "replacement"})
 """Types of workloads that record no operations, or only long ones. Their pauses are no sign of idle clients."""
 
 

@@ -14,7 +14,9 @@ from ha.spec.workload_kinds import import_drivers
 from ha.workload.load import PATIENCE_S, Context, Driver, LoadGenerator
 from ha.world import Address, Host
 
-DRIVERS: Mapping[WorkloadType, Callable[[ClusterContext], Driver]] = import_drivers("kubernetes", __package__)
+DRIVERS: Mapping[WorkloadType, Callable[[ClusterContext], Driver]] = import_drivers(
+    "kubernetes", "ha.cluster.workloads"
+)
 
 
 def driver(

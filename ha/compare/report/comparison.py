@@ -12,7 +12,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from ha.compare.report import repairs as comparison_repairs
+from ha.compare.report import repairs
 from ha.compare.report.cells import Cell, cell, runs
 from ha.compare.report.promises import conclusions, kept
 from ha.compare.report.yearly import yearly, years
@@ -219,7 +219,7 @@ def _table(result: ComparisonResult, group: str) -> Table:
 def _repairs(result: ComparisonResult) -> Table:
     table = plain_table("", *(one.name for one in result.topologies))
     for row in result.repairs:
-        costs = (comparison_repairs.cost(result, row, one.name) for one in result.topologies)
+        costs = (repairs.cost(result, row, one.name) for one in result.topologies)
         table.add_row(Text(row.title), *(Text("\n".join(lines)) for lines in costs), end_section=True)
     return table
 

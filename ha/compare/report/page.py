@@ -16,7 +16,7 @@ from statistics import median
 
 import msgspec
 
-from ha.compare.report import repairs as comparison_repairs
+from ha.compare.report import repairs
 from ha.compare.report.cells import Cell, runs
 from ha.compare.report.comparison import (
     REPORT,
@@ -137,7 +137,7 @@ def _body(result: ComparisonResult) -> Markup:
     main = el(
         "main",
         section("What each failure costs", lead(result), matrix(result), other_groups(result)) if result.rows else None,
-        comparison_repairs.page_section(result),
+        repairs.page_section(result),
         section("From the fault to recovery", _TIMELINES, timelines(result)) if result.rows else None,
         section("Which machines you can lose", _PAIRS, el("div", *map(_pairs, result.pairs), class_="columns"))
         if result.pairs

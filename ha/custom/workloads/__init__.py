@@ -18,7 +18,7 @@ from ha.workload import Context, Driver
 
 __all__ = ["PROGRAM", "Deployment", "driver", "requires_rate"]
 
-_DRIVERS: Mapping[str, Callable[[Context, Deployment], Driver]] = import_drivers("custom", __package__)
+_DRIVERS: Mapping[str, Callable[[Context, Deployment], Driver]] = import_drivers("custom", __name__)
 
 
 def driver(context: Context, deployment: Deployment) -> Driver:
