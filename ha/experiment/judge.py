@@ -106,6 +106,7 @@ def judge(
         behaviour=topology.behaviour,
         network=topology.network if world == "real" else None,
         system=SystemRecord.of(topology),
+        other_system=topology.other_system,
         mutant=scenario.mutant,
         engine=topology.etcd.engine,
         timings=topology.timings_name,

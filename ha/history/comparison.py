@@ -10,6 +10,7 @@ from typing import Literal
 import msgspec
 
 from ha.history.result import DegradedWindow, Machine, SystemRecord, Verdict, Window
+from ha.spec.model import name_of_system
 
 KEPT_WRITE = "kept-write"
 """The group of the writes of clients that keep their connection, as those in Go do. ``write`` has the other clients'
@@ -139,8 +140,14 @@ class ComparedTopology(msgspec.Struct, frozen=True, kw_only=True):
     machines: dict[str, int]
     """The number of machines by role."""
     system: SystemRecord | None = None
+    other_system: str | msgspec.UnsetType = msgspec.UNSET
+    """As in `Topology`."""
     placement: str = "dedicated"
     """Of the load balancer. See `ha.spec.engine_fields.LoadBalancer`."""
+
+    @property
+    def system_name(self) -> str:
+        return name_of_system(self.other_system, self.system)
 
     @property
     def control_machines(self) -> int:
@@ -244,6 +251,11 @@ class ComparisonResult(msgspec.Struct, frozen=True, kw_only=True):
     def main_group(self) -> str:
         """The writes that the first table, the advice and the yearly figures describe: those of clients in Go."""
         return KEPT_WRITE if any(KEPT_WRITE in run.outages for run in self.runs) else "write"
+
+    @property
+    def system_name(self) -> str:
+        """All topologies of a comparison have the same."""
+        return self.topologies[0].system_name if self.topologies else "kubernetes"
 
     @property
     def of_systems(self) -> bool:

@@ -12,6 +12,7 @@ import msgspec
 
 from ha.history import Event, Operation, Outcome, Rollback
 from ha.spec import Checker, Topology
+from ha.spec.model import name_of_system
 
 Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
 
@@ -425,6 +426,8 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """``upstream`` or ``hardened``. None in results of releases whose model was always hardened."""
     system: SystemRecord | None = None
     """Set for a user's system, to which `engine`, `timings` and `behaviour` do not apply. None: Kubernetes."""
+    other_system: str | msgspec.UnsetType = msgspec.UNSET
+    """As in `Topology`."""
     mutant: str | None = None
     """The bug that was planted."""
     trace_digest: str | None = None
@@ -434,6 +437,10 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     run_dir: str
     repeat: str
     """The command that repeats the run."""
+
+    @property
+    def system_name(self) -> str:
+        return name_of_system(self.other_system, self.system)
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True):

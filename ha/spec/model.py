@@ -44,6 +44,11 @@ from ha.spec.vocabulary import (
 from ha.spec.workload_kinds import WORKLOADS, WorkloadType, taking
 
 
+def name_of_system(other: str | msgspec.UnsetType, system: object) -> str:
+    """Return the key of every table of systems. Stored files name neither Kubernetes nor a user's system."""
+    return other or ("kubernetes" if system is None else "custom")
+
+
 class NodeGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """`count` nodes of one role. They are named ``worker-1``, ``worker-2`` and so on. A single load balancer is
     ``load-balancer``.
@@ -108,6 +113,8 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         name="system", default=msgspec.UNSET
     )
     """Read `system`. msgspec does not encode UNSET, so a Kubernetes topology has no such key in stored files."""
+    other_system: Annotated[str | msgspec.UnsetType, Meta(extra={"derived": True})] = msgspec.UNSET
+    """The name of any further system. Read `system_name`."""
 
     @classmethod
     def of_system(cls, system: SystemSpec) -> Topology:
@@ -119,6 +126,10 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     def system(self) -> SystemSpec | None:
         """The user's own system. None: Kubernetes."""
         return None if self.system_or_unset is msgspec.UNSET else self.system_or_unset
+
+    @property
+    def system_name(self) -> str:
+        return name_of_system(self.other_system, self.system)
 
     def count(self, role: str) -> int:
         """Return the number of nodes of a role, including the implied load balancer."""
