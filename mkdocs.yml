@@ -22,41 +22,52 @@ exclude_docs: |
   *.py
 nav:
   - Home: index.md
-  - Stacked or external etcd?: explanation/stacked-or-external.md
-  - Tutorials:
-      - Your first run: tutorials/first-run.md
-      - Read a report: tutorials/read-a-report.md
-      - Write an experiment: tutorials/write-an-experiment.md
-      - Find a bug in a replicated store: tutorials/find-a-bug.md
-  - How-to guides:
-      - Install: how-to/install.md
-      - Upgrade: how-to/upgrade.md
-      - Test your own cluster: how-to/own-cluster.md
-      - Test your HAProxy and keepalived: how-to/own-front.md
-      - Test your own system: how-to/own-system.md
-      - Clients and promises: how-to/clients.md
-      - Run the example systems: how-to/example-systems.md
-      - Test your operator and your manifests: how-to/operators.md
-      - Rehearse a repair: how-to/repair.md
-      - Change the members: how-to/members.md
-      - Watch a cluster, and break it: how-to/live.md
-      - Keep your system running: how-to/keep-a-system.md
-      - Use kubectl on a cluster: how-to/kubectl.md
-      - Run commands in Pods: how-to/pods.md
-      - Control access: how-to/access-control.md
-      - Use etcdctl on a cluster: how-to/etcdctl.md
-      - Monitor a cluster: how-to/metrics.md
-      - Run the real Kubernetes: how-to/real-kubernetes.md
-      - Run the real etcd and HAProxy: how-to/real-programs.md
-      - Give every node its own network: how-to/network.md
-      - Spread a cluster over sites: how-to/sites.md
-      - Repeat a run exactly: how-to/simulate.md
-      - Compare topologies: how-to/compare.md
-      - Search for bugs: how-to/fuzz.md
-      - Check a recorded history: how-to/check-a-history.md
-      - Test from Python, pytest or a script: how-to/python.md
-      - Run in CI: how-to/ci.md
-      - Troubleshoot: how-to/troubleshooting.md
+  - For operators of Kubernetes:
+      - Your first run: kubernetes/first-run.md
+      - Stacked or external etcd?: kubernetes/stacked-or-external.md
+      - Questions of operators: kubernetes/questions.md
+      - Test your own cluster: kubernetes/own-cluster.md
+      - Test your HAProxy and keepalived: kubernetes/own-front.md
+      - Load balancers and the virtual IP: kubernetes/front.md
+      - Test your operator and your manifests: kubernetes/operators.md
+      - Rehearse a repair: kubernetes/repair.md
+      - Change the members: kubernetes/members.md
+      - Use kubectl on a cluster: kubernetes/kubectl.md
+      - Control access: kubernetes/access-control.md
+      - Monitor a cluster: kubernetes/metrics.md
+      - Run commands in Pods: kubernetes/pods.md
+      - Use etcdctl on a cluster: kubernetes/etcdctl.md
+      - Run the real Kubernetes: kubernetes/real-kubernetes.md
+      - Run the real etcd and HAProxy: kubernetes/real-programs.md
+      - Repeat a run exactly: kubernetes/simulate.md
+      - The two worlds: kubernetes/worlds.md
+      - Upstream and hardened behaviour: kubernetes/behaviour.md
+      - Kept and fresh connections: kubernetes/connections.md
+      - TLS: kubernetes/tls.md
+      - Limits of the Kubernetes API: kubernetes/kubernetes-limits.md
+  - For authors of a system:
+      - Find a bug in a replicated store: systems/find-a-bug.md
+      - Test your own system: systems/own-system.md
+      - Clients and promises: systems/clients.md
+      - Run the example systems: systems/example-systems.md
+      - Keep your system running: systems/keep-a-system.md
+      - Check a recorded history: systems/check-a-history.md
+  - For all users:
+      - Install: guides/install.md
+      - Upgrade: guides/upgrade.md
+      - Read a report: guides/read-a-report.md
+      - Write an experiment: guides/write-an-experiment.md
+      - Watch a cluster, and break it: guides/live.md
+      - Give every node its own network: guides/network.md
+      - The network: guides/network-design.md
+      - Spread a cluster over sites: guides/sites.md
+      - Compare topologies: guides/compare.md
+      - Search for bugs: guides/fuzz.md
+      - Test from Python, pytest or a script: guides/python.md
+      - Run in CI: guides/ci.md
+      - Checkers: guides/checkers.md
+      - Limits that affect verdicts: guides/limits.md
+      - Troubleshoot: guides/troubleshooting.md
   - Reference:
       - Commands: reference/commands.md
       - Files: reference/files.md
@@ -66,22 +77,11 @@ nav:
       - Histories: reference/histories.md
       - Results and exit codes: reference/results.md
       - Planted bugs: reference/mutants.md
-  - Explanation:
-      - The two worlds: explanation/worlds.md
-      - Upstream and hardened behaviour: explanation/behaviour.md
-      - The network: explanation/network.md
-      - Load balancers and the virtual IP: explanation/front.md
-      - Kept and fresh connections: explanation/connections.md
-      - Questions of operators: explanation/questions.md
-      - Benchmarks: explanation/benchmarks.md
-      - The store benchmark: explanation/store-throughput.md
-      - Checkers: explanation/checkers.md
-      - The search: explanation/search.md
-      - TLS: explanation/tls.md
-      - Limits that affect verdicts: explanation/limits.md
-      - Limits of the Kubernetes API: explanation/kubernetes-limits.md
-      - Decisions: explanation/decisions.md
-  - Contributing:
+      - Benchmarks: reference/benchmarks.md
+      - The store benchmark: reference/store-throughput.md
+  - For contributors:
       - Extend ha: contributing/extending.md
       - Glossary: contributing/glossary.md
+      - Decisions: contributing/decisions.md
+      - The search: contributing/search.md
       - Dependencies: contributing/dependencies.md

@@ -19,9 +19,9 @@ PAGES: Mapping[str, Callable[[], str]] = {
     "reference/files.md": files.markdown,
     "reference/mutants.md": mutants.markdown,
     "reference/steps.md": steps.markdown,
-    "explanation/benchmarks.md": benchmarks.markdown,
-    "explanation/questions.md": questions.markdown,
-    "explanation/stacked-or-external.md": comparison.markdown,
+    "reference/benchmarks.md": benchmarks.markdown,
+    "kubernetes/questions.md": questions.markdown,
+    "kubernetes/stacked-or-external.md": comparison.markdown,
     **{f"comparisons/{name}/report.html": partial(comparison.report, name) for name in comparison.published()},
     **{f"comparisons/{name}/comparison.csv": partial(comparison.data, name) for name in comparison.published()},
 }

@@ -15,13 +15,14 @@ _DIRECTORY = Path(__file__).parents[2] / "docs" / "benchmarks"
 _TUNED_PARTS = ("leader election", "load balancer")
 
 METHODS = {
-    "fidelity": "Each failure of [the comparison](stacked-or-external.md) runs in the simulation and on the real "
+    "fidelity": "Each failure of [the comparison](../kubernetes/stacked-or-external.md) runs in the "
+    "simulation and on the real "
     "programs, with upstream timings. A cell agrees if the medians differ by at most 25 % or 0.5 s of a duration, or "
     "by 5 points of a share. Bad writes are those during a degradation that failed or were slow. A figure that a side "
     "did not observe does not agree. A takeover counts only if both sides observed one. Simulated rounds that differ "
     "from all real ones in whether the fault hit the etcd leader are left out. "
-    "[Why cells disagree](behaviour.md#why-figures-differ). The real rounds take "
-    "hours; the field [`recorded`](../reference/files.md#measure-fidelity) names earlier ones to use instead.",
+    "[Why cells disagree](../kubernetes/behaviour.md#why-figures-differ). The real rounds take "
+    "hours; the field [`recorded`](files.md#measure-fidelity) names earlier ones to use instead.",
     "failover": "Writes go to the members in turn, and no client waits for a response. The figure is the longest time "
     "between two acknowledgements. A case names the fault, the heartbeat and the election timeout. The timeout is "
     "partly random, so a median of few rounds is rough.",
@@ -33,14 +34,17 @@ METHODS = {
     "release": "Both versions run `ha run stacked-3 --world sim` and `ha fuzz stacked-3 --jobs 1` in turn, with the "
     "same Python, libraries and seeds. The times include start-up and all forks, but no compiling. A case counts if it "
     "was healed and is not inconclusive. The searches draw different cases: ours heals every path on etcd alone, which "
-    "is cheap. It also spends time on [rigs](search.md#rigs) and [drills](search.md#drills), which do not count. So "
+    "is cheap. It also spends time on [rigs](../contributing/search.md#rigs) and "
+    "[drills](../contributing/search.md#drills), which do not count. So "
     "that ratio does not measure the speed of the simulation. Memory is the proportional "
     "set size of all processes, sampled five times a second. The benchmark needs a git clone with its history. "
     "The profile of a run is flat: each request passes the load balancer, an API server and three members as bytes, "
     "and the observers poll every 25 ms.",
-    "mutants": "Each search runs `ha fuzz` on one core with one planted bug. [The search](search.md#what-it-finds) "
+    "mutants": "Each search runs `ha fuzz` on one core with one planted bug. "
+    "[The search](../contributing/search.md#what-it-finds) "
     "was tuned on these bugs.",
-    "mutations": "Each search runs `ha fuzz` on one core with one [generated bug](search.md#generated-bugs).",
+    "mutations": "Each search runs `ha fuzz` on one core with one "
+    "[generated bug](../contributing/search.md#generated-bugs).",
     "bring-up": "The time runs from before the first process to the first acknowledged write of a ready cluster. "
     "A case that ends with *real* runs on the real Kubernetes, etcd and HAProxy, and has no reference.",
     "memory": "The figures are proportional set sizes: processes that share a page each count their share.",
@@ -48,7 +52,7 @@ METHODS = {
     "load-balancer": "Both load balancers get the same clients and backends. The processor time is that of the load "
     "balancer alone.",
     "network": "Client and server do nothing but exchange small messages over TCP, so real programs lose less. The "
-    "receiver measures delay and loss, with UDP. [The network](network.md) describes the design.",
+    "receiver measures delay and loss, with UDP. [The network](../guides/network-design.md) describes the design.",
     "scale": "The kubelets are those of any run, but their containers do nothing.",
 }
 """What a reader needs to know about each benchmark of the catalogue, in the order of the page."""
@@ -68,7 +72,8 @@ def markdown() -> str:
         "",
         "`ha bench NAME --real` runs api, bring-up, memory, scale or a comparison on the real programs.",
         "",
-        "The comparison of topologies has its own page: [Stacked or external etcd?](stacked-or-external.md)",
+        "The comparison of topologies has its own page:",
+        "[Stacked or external etcd?](../kubernetes/stacked-or-external.md)",
     ]
     for name, method in METHODS.items():
         lines += ["", f"## {name}", "", *_section(name, method)]

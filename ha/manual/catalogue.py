@@ -47,7 +47,7 @@ copy. Fields are described in [Files](files.md), faults in [Faults](faults.md), 
 
 _EXPERIMENTS = """\
 A claim, and the load and faults that test it. Times of faults count from the start of the load. Besides the limits
-listed here, every run must keep [every check](../explanation/checkers.md): the history is linearizable, no
+listed here, every run must keep [every check](../guides/checkers.md): the history is linearizable, no
 acknowledged write is lost, the whole cluster recovers. Experiments run in both worlds."""
 
 _SYSTEMS = """\

@@ -104,7 +104,7 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult, remedies: Com
         *_tables(measured),
         "- *Down*: no write succeeded. *No outage*: in most rounds, no write waited 100 ms without a success.",
         "- A share: so many writes failed or took over a second, while others succeeded.",
-        "- *Until repair*: the effect [outlasted the timeouts](../how-to/compare.md#how-long-a-fault-lasts) that could",
+        "- *Until repair*: the effect [outlasted the timeouts](../guides/compare.md#how-long-a-fault-lasts) that could",
         "  end it.",
         "- *One client down*: the longest time in which one client in Go had no successful write.",
         "- Each time and each share is a separate median, so they may come from different rounds.",
@@ -142,7 +142,7 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult, remedies: Com
         *_evidence(SIMULATED, simulated),
         "",
         "`uv run python docs/publish.py comparisons` renews this page.",
-        "[Compare other topologies](../how-to/compare.md) with `ha compare`.",
+        "[Compare other topologies](../guides/compare.md) with `ha compare`.",
     ]
 
 

@@ -116,7 +116,7 @@ _OTHER_TOOLS = """\
 | a cluster file of kind | Reads it wherever a Topology is expected. It uses `name` (default: that of the file) and \
 the `role` of each node, with stacked etcd and `timings: fast`. A note names the fields that it ignores. |
 | a configuration of kubeadm | Refuses it, and prints the nearest Topology. \
-[`ha init --from`](../how-to/own-cluster.md) writes it. |
+[`ha init --from`](../kubernetes/own-cluster.md) writes it. |
 | objects of Chaos Mesh, also a Schedule or a Workflow | Refuses them, and prints the nearest Experiment. |"""
 
 _DOCUMENTS: dict[str, tuple[type[msgspec.Struct], str]] = {

@@ -19,7 +19,7 @@ from ha.history.result import Result
 from ha.report import text
 
 DATA = Path(__file__).parents[2] / "docs" / "questions.json"
-_PAGE = DATA.parent / "explanation" / "questions.md"
+_PAGE = DATA.parent / "kubernetes" / "questions.md"
 _COMMAND = re.compile(r"^uv run ha (run .*--world sim.*)$", re.MULTILINE)
 _FIGURE = re.compile(r"(<!-- figure: (.*?) -->\n).*?(\n\n.*?```sh\n.*?```)", re.DOTALL)
 _FIELD = re.compile(r"\{([-\w]+)(?:@(\d))?\}")

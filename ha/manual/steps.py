@@ -10,7 +10,7 @@ from ha.spec.steps import STEP_KINDS, StepKind
 _PREFACE = """\
 A step is one action of an operator. It ends only when its effect was observed. All steps take `name`, `at`, `after`,
 `timeout` and `refused`, and the fields in the table, which [Files](files.md#step) describes.
-[Rehearse a repair](../how-to/repair.md) shows how to use them."""
+[Rehearse a repair](../kubernetes/repair.md) shows how to use them."""
 
 _RULES = f"""\
 ## Targets
@@ -52,7 +52,7 @@ the end of a run. It grows with slower timings and with real programs.
 ## Commands
 
 `run` executes `/bin/sh -e` in the network of the node, and in a
-[sandbox](../how-to/repair.md#your-machine-is-protected). The node must be on. When the command
+[sandbox](../kubernetes/repair.md#your-machine-is-protected). The node must be on. When the command
 ends, all processes that it started are killed, also daemons. The result keeps the first and the last \
 {HALF_BYTES // 1024} KiB of its output.
 
@@ -73,7 +73,7 @@ ends, all processes that it started are killed, also daemons. The result keeps t
 `service COMPONENT stop`, `start` or `restart` does what those steps do, on the node of the command.
 `service etcd start --force-new-cluster` makes that member the only one. It changes no other node.
 In namespaces, a command also has
-[the files and programs of a kubeadm node](../how-to/repair.md#use-the-paths-of-kubeadm)."""
+[the files and programs of a kubeadm node](../kubernetes/repair.md#use-the-paths-of-kubeadm)."""
 
 
 def markdown() -> str:

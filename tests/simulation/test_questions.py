@@ -1,4 +1,4 @@
-"""What ``docs/explanation/questions.md`` says beyond the limits of the experiments."""
+"""What ``docs/kubernetes/questions.md`` says beyond the limits of the experiments."""
 
 from __future__ import annotations
 

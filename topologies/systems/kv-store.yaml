@@ -1,6 +1,6 @@
 # It needs only python3.
 #
-# The run fails: a leader that has lost its peers serves stale reads. docs/tutorials/find-a-bug.md fixes the bug.
+# The run fails: a leader that has lost its peers serves stale reads. docs/systems/find-a-bug.md fixes the bug.
 apiVersion: ha/v1
 kind: System
 name: kv-store

@@ -44,4 +44,4 @@ def test_readme_shows_the_recorded_comparison() -> None:
     readme = (DIRECTORY.parent / "README.md").read_text().partition("## Stacked or external etcd?")[2]
     rows = [line for line in readme.partition("\n## ")[0].splitlines() if line.startswith("|")]
     assert len(rows) > 5
-    assert set(rows) <= set((DIRECTORY / "explanation" / "stacked-or-external.md").read_text().splitlines())
+    assert set(rows) <= set((DIRECTORY / "kubernetes" / "stacked-or-external.md").read_text().splitlines())
