@@ -15,6 +15,11 @@ _GROUPS = [
     ("ha.cluster.", "ha.selftest.", "hiccups monitors rigs small_buffers"),
     ("ha.report.", "ha.compare.report.", "comparison"),
     ("ha.report.comparison_", "ha.compare.report.", "cells matrix page promises repairs statements timelines yearly"),
+    ("ha.spec.", "ha.spec.custom.", "polling system templates"),
+    ("ha.spec.system_", "ha.spec.custom.", "comparison file rules"),
+    ("ha.spec.", "ha.spec.kubernetes.", "certificates config_lines control_plane engine_fields engines flags haproxy"),
+    ("ha.spec.", "ha.spec.kubernetes.", "front_files front_rules haproxy_keywords keepalived manifests"),
+    ("ha.spec.", "ha.spec.kubernetes.", "operator_rules operators"),
 ]
 """The old prefix, the new prefix, and the modules. A package includes its modules."""
 MOVED = {old + name: new + name for old, new, names in _GROUPS for name in names.split()}

@@ -10,7 +10,7 @@ from typing import NoReturn
 
 import pytest
 
-from ha.spec.engines import REAL_ENGINES
+from ha.spec.kubernetes.engines import REAL_ENGINES
 from ha.world.real.external_programs import ExternalProgramError, find_program
 
 IN_CI = os.environ.get("CI", "").lower() in {"true", "1"}

@@ -17,8 +17,8 @@ from ha.compare.measure import Measure, Measured, Session, row
 from ha.history.benchmark import FigureTable
 from ha.history.comparison import KEPT_WRITE, ComparisonResult
 from ha.spec.comparison import Comparison
-from ha.spec.engines import real_engines
 from ha.spec.fidelity import Fidelity
+from ha.spec.kubernetes.engines import real_engines
 from ha.spec.problems import Problem, SpecError
 
 _SIMULATED, _REAL = "simulated", "real"

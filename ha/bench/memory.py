@@ -36,7 +36,7 @@ from ha.model.kube.errors import ApiError
 from ha.model.kube.kinds import CONFIG_MAP
 from ha.spec import Topology
 from ha.spec.benchmarks import Memory, RealMemory
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.world import Address
 
 _MIB = 1024 * 1024

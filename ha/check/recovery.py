@@ -67,8 +67,8 @@ from ha.history import (
 )
 from ha.history.result import NodeRecord, Recovery, Window
 from ha.spec import PHASES, Scenario
+from ha.spec.custom.polling import LEADER_PERIOD_S, pause_s
 from ha.spec.faults import INSTANT
-from ha.spec.polling import LEADER_PERIOD_S, pause_s
 
 _EFFECT_S = 1.0
 """How long a fault may take until it is in effect."""

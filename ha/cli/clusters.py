@@ -38,7 +38,7 @@ from ha.cluster.cluster_state import ClusterState
 from ha.report.progress import StepProgress
 from ha.report.text import plural
 from ha.spec import Topology
-from ha.spec.front_files import front_notes
+from ha.spec.kubernetes.front_files import front_notes
 from ha.spec.load import load_topology
 from ha.spec.problems import NOTES
 from ha.system.state import SystemState

@@ -24,9 +24,9 @@ from ha.compare.report import comparison
 from ha.report.progress import BenchmarkProgress
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
+from ha.spec.custom.comparison import QUICK_FAILURES, compare_systems
 from ha.spec.load import load_benchmark, load_scenario, load_topology
 from ha.spec.problems import NOTES, Problems
-from ha.spec.system_comparison import QUICK_FAILURES, compare_systems
 from ha.spec.write import dump
 from ha.system import StartFailedError
 

@@ -28,7 +28,7 @@ from ha.selftest.mutants import registry
 from ha.spec import Scenario, Topology
 from ha.spec.catalogue import resolve
 from ha.spec.document import Document
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.load import load_document, load_scenario, load_topology
 
 _BUDGET_S = 60.0

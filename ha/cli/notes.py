@@ -11,8 +11,8 @@ import ha
 from ha.history.result import Result
 from ha.spec import Scenario, Topology
 from ha.spec.durations import format_duration
-from ha.spec.flags import unapplied_flags
-from ha.spec.front_files import front_notes
+from ha.spec.kubernetes.flags import unapplied_flags
+from ha.spec.kubernetes.front_files import front_notes
 from ha.spec.load import LoadedScenario
 from ha.spec.override import request_rate_per_s
 from ha.spec.timings import nearest_preset

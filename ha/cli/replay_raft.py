@@ -16,7 +16,7 @@ from ha.model.raft import JournalCorruptError
 from ha.model.raft.records import Kind, read_batches, read_records
 from ha.report.terminal import plain_table
 from ha.spec import Topology
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.world.sim import SimWorld
 
 _Log = dict[int, tuple[int, bytes]]

@@ -31,7 +31,7 @@ from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
 from ha.model.metrics import parse
 from ha.report.text import degraded_share, seconds
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.system.state import SystemState
 from ha.world import Address
 from ha.world.real.network import LoopbackNetwork

@@ -15,7 +15,7 @@ from ha.model.kube.client import KubeClient
 from ha.model.kube.conditions import condition, condition_status
 from ha.model.kube.errors import ApiError
 from ha.model.kube.kinds import Kind, Object
-from ha.spec.manifests import Manifest
+from ha.spec.kubernetes.manifests import Manifest
 from ha.spec.problems import SpecError, nearest
 from ha.system import NotReadyError
 

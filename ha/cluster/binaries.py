@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from ha.spec import Experiment, Step, Topology
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.problems import Problem, SpecError
 from ha.world.real.external_programs import (
     ExternalProgram,

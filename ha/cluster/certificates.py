@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from ha.cluster.ports import ETCD_CLIENT, LOAD_BALANCER_STATS, METRICS
 from ha.model.kube.component_access import ADMINISTRATORS, API_SERVER
 from ha.spec import Topology
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.world import Authority, Credentials, Identity, World
 
 FRONT_PROXY_CLIENT = "front-proxy-client"

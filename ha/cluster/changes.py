@@ -20,7 +20,7 @@ from ha.history import MembersChange
 from ha.history.result import NodeRecord
 from ha.model.etcd.api import Member
 from ha.model.node import kubelet
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.timings import grace_period_s, stops_gracefully
 from ha.system import NodePlan, Supervisor
 from ha.world import Address, Disk, Holds, Host, World

@@ -48,9 +48,9 @@ from ha.model.kube.taints import UNINITIALIZED, has_taint
 from ha.spec import Experiment, Step, Topology
 from ha.spec.expect import CLUSTER
 from ha.spec.faults import FAULT_KINDS
-from ha.spec.front_files import front_delay_s
+from ha.spec.kubernetes.front_files import front_delay_s
+from ha.spec.kubernetes.manifests import read_manifests
 from ha.spec.machines import spare_machines
-from ha.spec.manifests import read_manifests
 from ha.spec.override import with_etcd_of
 from ha.spec.rules import hits_member_links
 from ha.spec.timings import grace_period_s

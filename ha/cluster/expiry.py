@@ -20,8 +20,8 @@ from ha.concurrency import gather
 from ha.history import FaultEvent
 from ha.http import Client, HttpError
 from ha.spec import Experiment, Topology
-from ha.spec.certificates import EXPIRY, CertificateExpiry
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.certificates import EXPIRY, CertificateExpiry
+from ha.spec.kubernetes.engines import engine_of
 from ha.system import EventLog, NotReadyError
 from ha.world import Address, Credentials, Evidence, Host, World, with_tls
 

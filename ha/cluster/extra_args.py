@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Mapping
 
 from ha.spec import Topology
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.system import StartFailedError, Supervisor
 from ha.system.logs import log_end
 from ha.world import ProcessExit

@@ -27,8 +27,8 @@ from ha.http import Client
 from ha.model.balancer import keepalived, lease, vrrp
 from ha.model.balancer.config import TIMEOUT_MIN_S
 from ha.spec import Topology
-from ha.spec.front_files import keepalived_files
-from ha.spec.keepalived import REQUEST_TIMEOUT_S, Track
+from ha.spec.kubernetes.front_files import keepalived_files
+from ha.spec.kubernetes.keepalived import REQUEST_TIMEOUT_S, Track
 from ha.system.engine import Launch
 from ha.world import Address, Host, World
 

@@ -20,8 +20,8 @@ from ha.model.kube.client import KubeClient
 from ha.model.kube.informer import Informer
 from ha.model.kube.kinds import Kind, Object
 from ha.model.kube.meta import name_of
-from ha.spec.engines import engine_of
-from ha.spec.manifests import read_manifests
+from ha.spec.kubernetes.engines import engine_of
+from ha.spec.kubernetes.manifests import read_manifests
 from ha.system import EventLog
 from ha.world import Host
 

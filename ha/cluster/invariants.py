@@ -27,7 +27,7 @@ from ha.check.violation import Violation
 from ha.cluster.engines import BALANCERS
 from ha.history import BudgetChange, EndpointsSample, MembersChange, PodRun
 from ha.spec import Scenario, Timings
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 
 _NOT_OBSERVED = "not observed: the cluster is not ready at the end"
 _SLACK_S = 5.0

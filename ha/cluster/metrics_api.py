@@ -19,7 +19,7 @@ from ha.model.kube.client import KubeClient
 from ha.model.kube.conditions import condition
 from ha.model.kube.errors import ApiError
 from ha.model.kube.kinds import API_SERVICE, NODE_METRICS, SERVICE, Kind, Object
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.system.start import poll_ready
 from ha.world import Host, Identity
 

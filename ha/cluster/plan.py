@@ -24,7 +24,7 @@ from ha.history.result import NodeRecord
 from ha.model.node import kubelet
 from ha.model.node.kubelet.launch import COMMAND, STAND_IN
 from ha.spec import Role, Topology
-from ha.spec.engines import engine_of, real_engines
+from ha.spec.kubernetes.engines import engine_of, real_engines
 from ha.system import NodePlan
 from ha.system.engine import Engine
 from ha.world import Address

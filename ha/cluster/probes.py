@@ -17,7 +17,7 @@ from math import ceil
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ha.cluster.ports import ETCD_METRICS, METRICS
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.timings import LIVENESS_FAILURES
 from ha.world import Credentials
 

@@ -26,9 +26,9 @@ from ha.custom.plan import expand_probe, plan_node
 from ha.custom.probes import describe_status, run_probe
 from ha.experiment.failures import unwrapped_errors
 from ha.spec import Experiment, Topology
-from ha.spec.operator_rules import as_system
-from ha.spec.operators import Program
-from ha.spec.templates import Scope
+from ha.spec.custom.templates import Scope
+from ha.spec.kubernetes.operator_rules import as_system
+from ha.spec.kubernetes.operators import Program
 from ha.system import NotReadyError, StartFailedError, poll_ready
 from ha.system.engine import Engine, Launch
 from ha.system.logs import log_end

@@ -12,7 +12,7 @@ from ha.cluster.cluster import Cluster, plan_cluster
 from ha.cluster.invariants import CHECKERS
 from ha.cluster.plan import PROGRAMS
 from ha.spec import Experiment, Scenario, Topology
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.system import Findings, System
 from ha.world import Random, World
 

@@ -22,7 +22,7 @@ from ha.history.comparison import FailureRun, MachinePairs, UndisturbedRun
 from ha.history.result import Result, Run, Window
 from ha.spec import Experiment, Scenario, Topology, Workload
 from ha.spec.comparison import Comparison, leaves_changes
-from ha.spec.system_file import default_workloads
+from ha.spec.custom.file import default_workloads
 from ha.system import NoLeaderSeenError, NotReadyError, StartFailedError
 from ha.systems import system_of
 from ha.workload import NotSetUpError

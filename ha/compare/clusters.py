@@ -22,7 +22,7 @@ from ha.http import HttpError
 from ha.model.etcd.errors import EtcdError
 from ha.model.kube.errors import ApiError
 from ha.spec import Topology, benchmarks
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.override import override_topology
 from ha.spec.problems import SpecError
 from ha.system import EventLog, NoLeaderSeenError, NotReadyError, bring_up

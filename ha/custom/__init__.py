@@ -1,4 +1,4 @@
-"""Runs the system that a user describes in a file (`ha.spec.system`), on the network of namespaces.
+"""Runs the system that a user describes in a file (`ha.spec.custom.system`), on the network of namespaces.
 
 system      the `System` and its `Running`: readiness, and the errors of programs that do not start
 plan        expands the templates of each node

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from ha.spec.system import CLIENT_PORTS, SystemSpec
+from ha.spec.custom.system import CLIENT_PORTS, SystemSpec
 from ha.system import Running
 from ha.system.state import SystemState
 from ha.world import Host

@@ -17,7 +17,7 @@ import trio
 from ha.concurrency import background
 from ha.http import Request, Response
 from ha.http import serve as serve_http
-from ha.spec.system import PROBE_COMMAND_TIMEOUT_S
+from ha.spec.custom.system import PROBE_COMMAND_TIMEOUT_S
 from ha.world import Host
 from ha.world.real.disk import RealDisk
 from ha.world.real.folders import remove_tree

@@ -7,8 +7,8 @@ from pathlib import Path
 import msgspec
 
 from ha.custom.node import DATA, PROGRAM, Config
-from ha.spec.system import Probe, SystemSpec
-from ha.spec.templates import Scope, expand
+from ha.spec.custom.system import Probe, SystemSpec
+from ha.spec.custom.templates import Scope, expand
 from ha.system import NodePlan
 from ha.world.real.system_programs import base_environment, role_environment
 from ha.world.real.world import RealWorld

@@ -17,8 +17,8 @@ import trio
 
 from ha.custom.node import PROBE_PORT, CommandResult
 from ha.http import Client, HttpError, Response
+from ha.spec.custom.system import PROBE_COMMAND_TIMEOUT_S, Probe
 from ha.spec.problems import Problem, SpecError
-from ha.spec.system import PROBE_COMMAND_TIMEOUT_S, Probe
 from ha.world import Address, Dialler
 from ha.world.real.process_tree import OUTPUT_BYTES
 

@@ -26,8 +26,8 @@ from ha.history import Operation
 from ha.history.calls import Call, to_call
 from ha.history.lists import Append
 from ha.history.result import ShownOperation
+from ha.spec.custom.system import SystemSpec
 from ha.spec.expect import CLUSTER
-from ha.spec.system import SystemSpec
 
 _SUCCESSES_MIN = 10
 _SHOWN_WRITES = 3

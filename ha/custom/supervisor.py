@@ -12,7 +12,7 @@ import trio
 from ha.check.exits import STOPPED_BY_STEP
 from ha.custom.node import SET_UP_MARK
 from ha.custom.probes import describe_status
-from ha.spec.system import SystemSpec
+from ha.spec.custom.system import SystemSpec
 from ha.system import NodePlan, Supervisor
 from ha.system.logs import log_end
 from ha.world import Evidence, HoldKind, ProcessExit, ProcessInfo, Signal

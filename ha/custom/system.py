@@ -17,11 +17,11 @@ from ha.custom.supervisor import SystemSupervisor
 from ha.custom.view import View
 from ha.history import Operation
 from ha.spec import Experiment, Scenario, Topology
+from ha.spec.custom.polling import pause_s
+from ha.spec.custom.system import SystemSpec
+from ha.spec.custom.templates import Scope
 from ha.spec.expect import CLUSTER
 from ha.spec.faults import FAULT_KINDS
-from ha.spec.polling import pause_s
-from ha.spec.system import SystemSpec
-from ha.spec.templates import Scope
 from ha.system import EventLog, Findings, NotReadyError, StartFailedError, StepCall, Supervisor, System
 from ha.workload import Context, Driver
 from ha.world import Credentials, Evidence, Host, Random, World

@@ -11,10 +11,10 @@ from ha.custom.plan import expand_probe
 from ha.custom.probes import ProbeResult, run_probe
 from ha.custom.supervisor import SystemSupervisor
 from ha.history import LeaderClaim, NodeReady
-from ha.spec.polling import LEADER_PERIOD_S, READY_PERIOD_S, pause_s
-from ha.spec.system import Probe, SystemSpec
+from ha.spec.custom.polling import LEADER_PERIOD_S, READY_PERIOD_S, pause_s
+from ha.spec.custom.system import Probe, SystemSpec
+from ha.spec.custom.templates import Scope
 from ha.spec.targets import Targets, system_selectors
-from ha.spec.templates import Scope
 from ha.system import EventLog, NoLeaderSeenError
 from ha.world import Host
 

@@ -41,9 +41,9 @@ from ha.history.result import (
 )
 from ha.history.watch import WatchRecord
 from ha.spec import Checker, Conviction, Scenario
-from ha.spec.certificates import EXPIRY
 from ha.spec.comparison import SettlingExperiment
 from ha.spec.durations import format_duration
+from ha.spec.kubernetes.certificates import EXPIRY
 from ha.spec.workloads import by_name
 from ha.system import System
 from ha.world.real.external_programs import version_warnings

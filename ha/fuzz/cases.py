@@ -11,7 +11,7 @@ from ha.fuzz.repairs import MEMBERS_MIN, with_repair
 from ha.fuzz.shapes import SOON_COMPACTED, chores_topology, draw_topology, pick, unit_s
 from ha.fuzz.tasks import BROAD, CHORES, CONTROL_PLANE, CYCLE, REPAIR, Space
 from ha.spec import Experiment, Internal, Scenario, Topology, Workload
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.vocabulary import Behaviour
 from ha.world import Random
 

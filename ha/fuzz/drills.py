@@ -16,7 +16,7 @@ from ha.fuzz.shapes import unit_s
 from ha.fuzz.targets import all_of
 from ha.fuzz.tasks import BROAD, CYCLE
 from ha.spec import Fault, Workload
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.world import Random
 
 _SNAPSHOT_COUNT = 4

@@ -11,7 +11,7 @@ from typing import TypeVar
 import msgspec
 
 from ha.spec import NodeGroup, Role, Timings, TimingsName, Topology
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.timings import FAST, UPSTREAM
 from ha.world import Random
 

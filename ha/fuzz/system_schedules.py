@@ -13,9 +13,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from ha.spec import Expect, Experiment, Fault, FaultName, Scenario, Target, Topology, rules
+from ha.spec.custom.rules import untested_promises
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.problems import Problems
-from ha.spec.system_rules import untested_promises
 from ha.spec.vocabulary import CLIENTS
 from ha.world import Random
 

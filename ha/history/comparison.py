@@ -143,7 +143,7 @@ class ComparedTopology(msgspec.Struct, frozen=True, kw_only=True):
     other_system: str | msgspec.UnsetType = msgspec.UNSET
     """As in `Topology`."""
     placement: str = "dedicated"
-    """Of the load balancer. See `ha.spec.engine_fields.LoadBalancer`."""
+    """Of the load balancer. See `ha.spec.kubernetes.engine_fields.LoadBalancer`."""
 
     @property
     def system_name(self) -> str:

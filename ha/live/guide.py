@@ -9,7 +9,7 @@ from ha.cluster.ports import API_SERVER, ETCD_CLIENT, KUBE_PROXY, LOAD_BALANCER_
 from ha.history.result import NodeRecord, SystemRecord
 from ha.spec import Fault, FaultName, Target, Topology
 from ha.spec.durations import format_duration
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 
 _KUBERNETES = "https://kubernetes.io/docs"
 

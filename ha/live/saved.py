@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from ha.history import StepEvent
 from ha.history.result import FaultRecord
 from ha.spec import Experiment, Fault, Scenario, Step, Topology, Workload
+from ha.spec.custom.file import default_workloads
 from ha.spec.faults import INSTANT
-from ha.spec.system_file import default_workloads
 from ha.spec.write import dump
 
 _LEAD_S = 2.0

@@ -21,7 +21,7 @@ from ha.experiment.manual_faults import ManualFaults
 from ha.history import Event, LeaderClaim, NodeReady, Operation
 from ha.live.observations import Observations
 from ha.spec import Topology, Workload
-from ha.spec.system import SystemSpec
+from ha.spec.custom.system import SystemSpec
 from ha.system import EventLog, Running
 from ha.system.state import ProbedNode
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError

@@ -38,7 +38,7 @@ from ha.report.text import GROUPS, degraded_requests, degraded_share, enumeratio
 from ha.report.timeline import axis, backdrop, draw_group, draw_lane, fault_bands
 from ha.report.topology import Chip, NodeLook, chip_look, draw, in_order
 from ha.spec import Fault, Target, Topology, rules
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.problems import Problems
 
 VISIBLE_S = 60.0

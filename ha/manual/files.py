@@ -9,14 +9,14 @@ from msgspec import inspect
 
 from ha.spec import durations, limits, parse
 from ha.spec.benchmarks import Benchmark
+from ha.spec.custom.file import SystemFile
+from ha.spec.custom.rules import NODES_MAX, UNSUPPORTED_FAULTS
+from ha.spec.custom.system import CLIENT_OPTIONS, CLIENT_PORTS, CLIENT_WORKLOADS, PROMISES
+from ha.spec.custom.templates import PLACEHOLDERS
 from ha.spec.load import API_VERSION
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, ScenarioFile, Topology
-from ha.spec.system import CLIENT_OPTIONS, CLIENT_PORTS, CLIENT_WORKLOADS, PROMISES
-from ha.spec.system_file import SystemFile
-from ha.spec.system_rules import NODES_MAX, UNSUPPORTED_FAULTS
 from ha.spec.targets import LEADERS
-from ha.spec.templates import PLACEHOLDERS
 from ha.spec.timings import PRESETS, Timings
 from ha.spec.types import describe_type, fields_of, is_duration, struct_or_name, unwrap
 from ha.spec.vocabulary import ROLES, MutantName

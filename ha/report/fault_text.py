@@ -10,8 +10,8 @@ from ha.history import MemberSample
 from ha.history.result import FaultRecord, Run, Window
 from ha.report import text
 from ha.report.leadership import leaders_before, role_of
-from ha.spec.certificates import EXPIRY
 from ha.spec.faults import INSTANT
+from ha.spec.kubernetes.certificates import EXPIRY
 from ha.spec.vocabulary import CLIENTS
 
 _VICTIM_STATES: Mapping[str, str] = {

@@ -23,7 +23,7 @@ from ha.history.result import (
     Verdict,
     WatchCounts,
 )
-from ha.spec.engines import REAL_ENGINES
+from ha.spec.kubernetes.engines import REAL_ENGINES
 from ha.spec.vocabulary import CLIENTS
 
 VERDICTS: dict[Verdict, tuple[str, str]] = {

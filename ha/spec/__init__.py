@@ -11,8 +11,9 @@ from ha.spec.benchmarks import (
     SimulationSpeed,
     StoreThroughput,
 )
-from ha.spec.engine_fields import Etcd, LoadBalancer
+from ha.spec.custom.system import ClientSpec, Probe, Promise, RoleSpec, SystemSpec
 from ha.spec.expect import Bound, Conviction, CountBound, DegradationBounds, Expect, OperationBounds, PercentBound
+from ha.spec.kubernetes.engine_fields import Etcd, LoadBalancer
 from ha.spec.model import (
     Branch,
     Experiment,
@@ -26,7 +27,6 @@ from ha.spec.model import (
     Workload,
 )
 from ha.spec.steps import Step
-from ha.spec.system import ClientSpec, Probe, Promise, RoleSpec, SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
     PHASES,

@@ -10,12 +10,12 @@ import msgspec
 from ha.spec import rules
 from ha.spec.benchmarks import Benchmark, MeasureName, below
 from ha.spec.comparison import Comparison
+from ha.spec.custom.rules import refuse_options
 from ha.spec.document import Document
 from ha.spec.limits import check_benchmark
 from ha.spec.model import Topology
 from ha.spec.override import override_topology, without_tls
 from ha.spec.problems import Problem, Problems, SpecError, join_or
-from ha.spec.system_rules import refuse_options
 
 _FIELDS = ("engine", "timings", "behaviour")
 """The options that are also fields of some measures."""

@@ -14,7 +14,7 @@ from msgspec import Meta, field
 
 from ha.spec import rules
 from ha.spec.durations import format_duration
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.model import Experiment, Topology, Workload
 from ha.spec.override import override_topology
 from ha.spec.problems import Report, report_duplicates

@@ -13,7 +13,7 @@ from ha.spec import rules
 from ha.spec.benchmarks import TIMINGS, Benchmark, below
 from ha.spec.expect import Expect
 from ha.spec.faults import FAULT_KINDS, INSTANT, is_crash
-from ha.spec.front_files import front_delay_s
+from ha.spec.kubernetes.front_files import front_delay_s
 from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
 from ha.spec.override import fit_timings, override_topology, scale_rates, scale_times, without_tls
 from ha.spec.problems import Problems, Report, report_duplicates

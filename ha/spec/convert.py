@@ -18,12 +18,12 @@ from typing import Any, Final, TypeAlias, TypeVar
 import msgspec
 from msgspec import inspect
 
+from ha.spec.custom.system import SystemSpec
 from ha.spec.durations import parse_duration
 from ha.spec.model import Target, Topology
 from ha.spec.parse import Mapping, Node, Scalar, Sequence
 from ha.spec.problems import ROOT, Problems, join, nearest
 from ha.spec.schedule import FOREVER
-from ha.spec.system import SystemSpec
 from ha.spec.timings import PRESETS, Timings
 from ha.spec.types import (
     describe_type,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from ha.spec.engines import HOSTS, default_engine, engine_of, real_engines
+from ha.spec.kubernetes.engines import HOSTS, default_engine, engine_of, real_engines
 from ha.spec.model import Fault, LogLine, Target, Topology
 from ha.spec.problems import Report, nearest
 from ha.spec.targets import Targets

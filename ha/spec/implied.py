@@ -8,12 +8,12 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ha.spec import parse
-from ha.spec.flags import ETCD_TIMINGS, flag_values, with_etcd_flags
-from ha.spec.front_files import with_front_files
+from ha.spec.custom.system import SystemSpec
+from ha.spec.kubernetes.flags import ETCD_TIMINGS, flag_values, with_etcd_flags
+from ha.spec.kubernetes.front_files import with_front_files
 from ha.spec.model import Experiment, Topology
 from ha.spec.problems import Report
 from ha.spec.steps import Step
-from ha.spec.system import SystemSpec
 from ha.spec.timings import pinned_among
 from ha.spec.vocabulary import TimingsName
 

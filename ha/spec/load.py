@@ -23,17 +23,17 @@ from ha.spec.benchmarks import Benchmark
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.convert import convert
+from ha.spec.custom.file import SystemFile, default_experiment
+from ha.spec.custom.rules import refuse_options
 from ha.spec.document import KINDS, Document, Part, Spec, with_article, wrong_kind
 from ha.spec.fidelity import REAL, SIMULATED, Fidelity
 from ha.spec.foreign import own_document
+from ha.spec.kubernetes.operator_rules import with_manifests
 from ha.spec.limits import check_benchmark, check_totals
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
-from ha.spec.operator_rules import with_manifests
 from ha.spec.override import fit_timings, override_topology, without_tls
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
-from ha.spec.system_file import SystemFile, default_experiment
-from ha.spec.system_rules import refuse_options
 from ha.spec.vocabulary import WorldName
 
 S = TypeVar("S", Topology, Experiment, Benchmark)

@@ -13,17 +13,17 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, field
 
-from ha.spec.certificates import ExperimentCertificates, TopologyCertificates
-from ha.spec.control_plane import ControlPlane
-from ha.spec.engine_fields import Etcd, EtcdSettings, LoadBalancer, VirtualIp
+from ha.spec.custom.system import SystemSpec
 from ha.spec.expect import Expect
-from ha.spec.operators import ExperimentManifests, Images, Program, Programs, TopologyManifests
+from ha.spec.kubernetes.certificates import ExperimentCertificates, TopologyCertificates
+from ha.spec.kubernetes.control_plane import ControlPlane
+from ha.spec.kubernetes.engine_fields import Etcd, EtcdSettings, LoadBalancer, VirtualIp
+from ha.spec.kubernetes.operators import ExperimentManifests, Images, Program, Programs, TopologyManifests
 from ha.spec.schedule import Fault as Fault  # noqa: PLC0414  (they were defined here)
 from ha.spec.schedule import LogLine as LogLine  # noqa: PLC0414
 from ha.spec.schedule import Target as Target  # noqa: PLC0414
 from ha.spec.sites import Sites
 from ha.spec.steps import Steps
-from ha.spec.system import SystemSpec
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
     ROLES,

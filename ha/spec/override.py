@@ -8,11 +8,11 @@ from typing import Any
 
 import msgspec
 
-from ha.spec.control_plane import ControlPlane
+from ha.spec.custom.rules import refuse_options
 from ha.spec.expect import Bound, CountBound, LossBounds, OperationBounds, RepairBounds
+from ha.spec.kubernetes.control_plane import ControlPlane
 from ha.spec.model import Experiment, Scenario, Topology, Workload
 from ha.spec.site_faults import side_of_clients
-from ha.spec.system_rules import refuse_options
 from ha.spec.timings import nearest_preset, own_values, pinned_among, time_factor, with_preset
 from ha.spec.vocabulary import (
     Behaviour,

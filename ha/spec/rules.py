@@ -11,12 +11,14 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
-from ha.spec import expect_rules, faults, front_rules, operator_rules, step_rules, system_rules
-from ha.spec.certificates import check_certificates, check_expiry_time
+from ha.spec import expect_rules, faults, step_rules
+from ha.spec.custom import rules as system_rules
 from ha.spec.durations import format_duration
-from ha.spec.engines import REAL_ENGINES, default_engine, engine_of, real_engines
 from ha.spec.expect import Bound
-from ha.spec.flags import check_flags, with_etcd_flags
+from ha.spec.kubernetes import front_rules, operator_rules
+from ha.spec.kubernetes.certificates import check_certificates, check_expiry_time
+from ha.spec.kubernetes.engines import REAL_ENGINES, default_engine, engine_of, real_engines
+from ha.spec.kubernetes.flags import check_flags, with_etcd_flags
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
 from ha.spec.site_faults import side_of_clients

@@ -12,12 +12,12 @@ from typing import Any, TypeAlias
 import msgspec
 from msgspec import inspect
 
+from ha.spec.custom.file import SystemFile
+from ha.spec.custom.system import SystemSpec
 from ha.spec.durations import PATTERN
 from ha.spec.load import API_VERSION
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, ScenarioFile, Target, Topology
-from ha.spec.system import SystemSpec
-from ha.spec.system_file import SystemFile
 from ha.spec.timings import PRESETS, Timings
 from ha.spec.types import fields_of, is_duration, is_text, struct_or_name, unwrap, word_of
 

@@ -6,8 +6,8 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
-from ha.spec.engines import engine_of
 from ha.spec.faults import INSTANT, OF_PROCESSES
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.machines import spare_machines
 from ha.spec.model import Experiment, Topology
 from ha.spec.problems import Report, join_or, nearest

@@ -11,10 +11,10 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 from itertools import count
 from typing import Literal, NamedTuple, Protocol
 
+from ha.spec.custom.system import SystemSpec
 from ha.spec.model import Target, Topology
 from ha.spec.sites import SITE, Site, site_of
 from ha.spec.steps import NEW, STEP_KINDS, Step, target_of
-from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import ROLES, Component, Role
 
 

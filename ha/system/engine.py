@@ -1,4 +1,4 @@
-"""An engine is one implementation of a part of a system, embedded or real. Its facts are in `ha.spec.engines`."""
+"""An engine is one implementation of a part of a system, embedded or real. Its facts are in `ha.spec.kubernetes.engines`."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ import trio
 
 from ha import http
 from ha.model.balancer import keepalived, vrrp
-from ha.spec.keepalived import Track
+from ha.spec.kubernetes.keepalived import Track
 from ha.world import Address, Cut, Host, World
 
 NODES = ["a", "b", "c"]

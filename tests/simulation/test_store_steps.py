@@ -11,7 +11,7 @@ from ha.experiment.simulation import run_scenario
 from ha.history import StepEvent
 from ha.history.result import Result
 from ha.spec import Conviction, Expect, Experiment, MutantName, Scenario, Target, Workload
-from ha.spec.engine_fields import EtcdSettings
+from ha.spec.kubernetes.engine_fields import EtcdSettings
 from ha.spec.load import load_topology
 from ha.spec.steps import Step
 

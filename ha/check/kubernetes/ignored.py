@@ -12,10 +12,10 @@ from math import ceil
 from ha.check.checker import CheckResult, RecordedRun
 from ha.history import IgnoredObject
 from ha.spec import Scenario, Target, Topology
-from ha.spec.engines import engine_of
 from ha.spec.faults import OF_PROCESSES
-from ha.spec.flags import is_unsafe, unapplied_flags
-from ha.spec.front_files import front_notes
+from ha.spec.kubernetes.engines import engine_of
+from ha.spec.kubernetes.flags import is_unsafe, unapplied_flags
+from ha.spec.kubernetes.front_files import front_notes
 from ha.spec.sites import SITE, site_of
 from ha.spec.timings import own_values
 from ha.spec.vocabulary import CLIENTS

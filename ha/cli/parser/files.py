@@ -12,7 +12,7 @@ from ha.cli.parser.options import (
     one_of,
     positive,
 )
-from ha.spec.engines import PROGRAMS
+from ha.spec.kubernetes.engines import PROGRAMS
 
 CHECK_BUDGET = 2_000_000
 

@@ -13,7 +13,7 @@ from ha.model import balancer
 from ha.model.balancer import Statistics, haproxy
 from ha.model.balancer.config import TIMEOUT_MIN_S
 from ha.model.balancer.haproxy import BackendState
-from ha.spec.front_files import haproxy_file
+from ha.spec.kubernetes.front_files import haproxy_file
 from ha.system.engine import Engine, Launch
 
 if TYPE_CHECKING:

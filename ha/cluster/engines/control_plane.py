@@ -13,7 +13,7 @@ from ha.model.etcd.round_robin import READ_TIMEOUT_S
 from ha.model.kube.client import KubeClient
 from ha.model.kube.http2.transport import READ_IDLE_S
 from ha.spec import Topology
-from ha.spec.flags import api_server_number, shutdown_delay_s
+from ha.spec.kubernetes.flags import api_server_number, shutdown_delay_s
 from ha.spec.timings import Timings, nearest_preset, stops_gracefully, time_factor
 from ha.system.engine import Engine, Launch
 from ha.world import Address, Host

@@ -23,7 +23,15 @@ from ha.cluster.ports import ETCD_CLIENT, ETCD_PEER
 from ha.model.controlplane import upstream
 from ha.model.etcd.quota import DEFAULT_QUOTA_BYTES
 from ha.spec import Topology
-from ha.spec.flags import ETCD_TIMINGS, FLAG, check_flags, flag_values, split_flag, unapplied_flags, with_etcd_flags
+from ha.spec.kubernetes.flags import (
+    ETCD_TIMINGS,
+    FLAG,
+    check_flags,
+    flag_values,
+    split_flag,
+    unapplied_flags,
+    with_etcd_flags,
+)
 from ha.world import url
 
 DATA = "/var/lib/etcd"

@@ -28,7 +28,7 @@ from ha.model.etcd.cluster_api import member_id
 from ha.model.etcd.data_directory import DATA_DIRECTORY, RESTORED_DATABASE
 from ha.model.etcd.errors import NO_SPACE, CompactedError, EtcdError
 from ha.model.etcd.quota import cost_bytes
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.steps import FILL_BYTES_MAX, NO_EFFECT
 from ha.system import StepCall, StepFailedError
 from ha.world import Address, Evidence, url

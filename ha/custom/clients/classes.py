@@ -15,8 +15,8 @@ import sys
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
+from ha.spec.custom.system import PROMISES, SystemSpec
 from ha.spec.problems import Problem, SpecError
-from ha.spec.system import PROMISES, SystemSpec
 from ha.world.real.python_packages import install_command
 
 _BUILT_IN: Mapping[str, tuple[str, str | None]] = {

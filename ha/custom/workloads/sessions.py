@@ -16,7 +16,7 @@ from ha.client import Isolation, Target
 from ha.custom.clients.classes import server_command
 from ha.custom.clients.messages import OPEN, Call, Response, encode
 from ha.spec import Scenario
-from ha.spec.system import CLIENT_PORTS, SystemSpec
+from ha.spec.custom.system import CLIENT_PORTS, SystemSpec
 from ha.workload import NotSetUpError
 from ha.world import CLIENTS, Address, Host, Stream, World
 

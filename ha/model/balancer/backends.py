@@ -30,7 +30,7 @@ from zlib import crc32
 
 import msgspec
 
-from ha.spec.haproxy import HaproxyFile
+from ha.spec.kubernetes.haproxy import HaproxyFile
 from ha.world import Address
 
 State: TypeAlias = Literal["up", "degraded", "down"]

@@ -21,7 +21,7 @@ from ha.model.balancer.backends import Backend, CheckResult, Pool
 from ha.model.balancer.checks import check, check_client, check_server, wait_healthy
 from ha.model.balancer.config import RETRIES, Config
 from ha.model.balancer.statistics import statistics_handler
-from ha.spec.haproxy import HaproxyFile, Server
+from ha.spec.kubernetes.haproxy import HaproxyFile, Server
 from ha.world import Address, Host, Stream
 
 _RECHECK_S = 0.1

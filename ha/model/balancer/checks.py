@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ha import http, tcp
 from ha.model.balancer.backends import CheckResult, State
 from ha.model.balancer.config import Config, handshake_timeout_s
-from ha.spec.haproxy import Server
+from ha.spec.kubernetes.haproxy import Server
 from ha.world import Address, Dialler, Host, Stream, with_tls
 
 _POLL_S = 0.1

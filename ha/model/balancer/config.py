@@ -7,7 +7,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from ha.spec.haproxy import HaproxyFile
+from ha.spec.kubernetes.haproxy import HaproxyFile
 from ha.world import Credentials
 
 RETRIES = 1

@@ -13,7 +13,7 @@ Without `upstream`, it matches our hardened balancer as far as possible. A faile
 and triggers the next one. Marking a backend down closes its connections. HAProxy has no degraded state: an API server
 that can only serve reads is down.
 
-With `file`, it runs the lines of a user's file that `ha.spec.haproxy` has kept, between our addresses.
+With `file`, it runs the lines of a user's file that `ha.spec.kubernetes.haproxy` has kept, between our addresses.
 
 Like ours, it is one process with one thread. It reports its statistics as CSV on the port where ours reports JSON.
 
@@ -35,7 +35,7 @@ import trio
 from ha.model.balancer.checks import wait_healthy
 from ha.model.balancer.config import RETRIES, handshake_timeout_s
 from ha.model.balancer.config import Config as BalancerConfig
-from ha.spec.haproxy import HaproxyFile
+from ha.spec.kubernetes.haproxy import HaproxyFile
 from ha.world import Address, Credentials, Host, external_source
 
 STATISTICS = "/stats;csv"

@@ -22,7 +22,7 @@ import msgspec
 import trio
 
 from ha.model.balancer import vrrp
-from ha.spec.keepalived import KeepalivedFile
+from ha.spec.kubernetes.keepalived import KeepalivedFile
 from ha.world import Host
 
 _FILE = "keepalived.conf"

@@ -27,7 +27,7 @@ import trio
 
 from ha import http, tcp
 from ha.model.balancer.balancer import record_start
-from ha.spec.keepalived import Track
+from ha.spec.kubernetes.keepalived import Track
 from ha.world import Address, Credentials, Host, Stream, with_tls
 
 _STANDBY, _RESIGNED = 0, 255

@@ -14,7 +14,7 @@ from typing import Literal, TypeAlias
 import msgspec
 import trio
 
-from ha.spec.engines import PROGRAMS, REAL_ENGINES
+from ha.spec.kubernetes.engines import PROGRAMS, REAL_ENGINES
 from ha.spec.timings import FAST, UPSTREAM
 from ha.world.real import linux, seccomp
 from ha.world.real.external_programs import ExternalProgramError, cached_programs, find_program, version_warning

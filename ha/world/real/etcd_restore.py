@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 import trio
 
 from ha.spec import Experiment, Topology
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.problems import Problem, SpecError
 from ha.world import World
 from ha.world.real.external_programs import ExternalProgramError

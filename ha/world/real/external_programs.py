@@ -1,4 +1,4 @@
-"""Finds other projects' programs on this machine. `ha.spec.engines` describes them.
+"""Finds other projects' programs on this machine. `ha.spec.kubernetes.engines` describes them.
 
 The order is: the path that the topology names, the cache of `ha install`, the PATH, and a Python package. The package
 comes last because its etcd 3.5.1 has known data bugs, and makes kube-apiserver disable some features. A version that
@@ -21,7 +21,7 @@ from pathlib import Path
 import msgspec
 
 from ha.spec import Topology
-from ha.spec.engines import PROGRAMS, REAL_ENGINES, Program, real_engines
+from ha.spec.kubernetes.engines import PROGRAMS, REAL_ENGINES, Program, real_engines
 from ha.spec.problems import Problem, SpecError
 
 _VERSION_S = 20.0

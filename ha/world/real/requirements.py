@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ha.spec import Topology
-from ha.spec.operator_rules import as_system, field_in_program
+from ha.spec.kubernetes.operator_rules import as_system, field_in_program
 from ha.spec.problems import Problem, SpecError
 from ha.spec.vocabulary import FaultName
 from ha.world.real import seccomp

@@ -7,10 +7,10 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
-from ha.spec.engines import PROGRAMS
+from ha.spec.custom.system import SystemSpec
+from ha.spec.custom.templates import INHERITED, Scope, expand, expand_variable
+from ha.spec.kubernetes.engines import PROGRAMS
 from ha.spec.problems import Problem, SpecError
-from ha.spec.system import SystemSpec
-from ha.spec.templates import INHERITED, Scope, expand, expand_variable
 from ha.world.real.external_programs import installed_directories
 
 _SBIN = ("/usr/local/sbin", "/usr/sbin", "/sbin")

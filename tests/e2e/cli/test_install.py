@@ -21,7 +21,7 @@ from typing import Any
 import pytest
 
 from ha.cli.main import main
-from ha.spec.engines import PROGRAMS
+from ha.spec.kubernetes.engines import PROGRAMS
 from tests.e2e.cli.ha import COMMAND
 from tests.programs import require
 

@@ -10,7 +10,7 @@ import trio
 from ha.custom.clients.classes import server_command
 from ha.custom.workloads import Deployment
 from ha.custom.workloads.sessions import Session
-from ha.spec.system import ClientSpec, RoleSpec, SystemSpec
+from ha.spec.custom.system import ClientSpec, RoleSpec, SystemSpec
 from ha.world.real.network import LoopbackNetwork
 
 PATIENT_S = 60.0

@@ -17,7 +17,7 @@ from ha.experiment.failures import unwrapped_errors
 from ha.history import ComponentExit, LeaderClaim, NodeReady
 from ha.http import Client
 from ha.spec import Topology
-from ha.spec.system import SystemSpec
+from ha.spec.custom.system import SystemSpec
 from ha.system import EventLog, NoLeaderSeenError, NotReadyError, StartFailedError, bring_up
 from ha.systems import system_of
 from ha.world import Address, DiskError, SlowDisk, Throttle

@@ -12,8 +12,8 @@ import pytest
 
 from ha.experiment.environment import versions
 from ha.spec import Topology
-from ha.spec.control_plane import ControlPlane
-from ha.spec.engines import PROGRAMS
+from ha.spec.kubernetes.control_plane import ControlPlane
+from ha.spec.kubernetes.engines import PROGRAMS
 from ha.spec.load import load_topology
 from ha.spec.problems import SpecError
 from ha.spec.vocabulary import RealComponent

@@ -7,7 +7,7 @@ from ha.experiment.simulation import run_scenario
 from ha.history import NodeCondition, VirtualIpChange
 from ha.history.result import Run
 from ha.spec import Experiment, Fault, NodeGroup, Scenario, Target, Topology, Workload
-from ha.spec.engine_fields import Etcd, LoadBalancer
+from ha.spec.kubernetes.engine_fields import Etcd, LoadBalancer
 from ha.spec.timings import FAST
 from ha.spec.vocabulary import Placement
 

@@ -17,8 +17,8 @@ from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResul
 from ha.history.result import DegradedWindow
 from ha.report.benchmark import html, render
 from ha.spec.comparison import Comparison
-from ha.spec.engines import real_engines
 from ha.spec.fidelity import Fidelity
+from ha.spec.kubernetes.engines import real_engines
 from ha.spec.load import load_benchmark
 from ha.spec.problems import SpecError
 from tests.unit.compare.test_measure import Listener

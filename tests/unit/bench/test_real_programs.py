@@ -12,7 +12,7 @@ from ha.compare import clusters
 from ha.history.benchmark import BenchmarkResult
 from ha.spec import Topology
 from ha.spec.comparison import Comparison
-from ha.spec.engines import engine_of, real_engines
+from ha.spec.kubernetes.engines import engine_of, real_engines
 from ha.spec.load import load_benchmark
 from ha.spec.problems import Problem, SpecError
 from tests.unit.compare.test_measure import Listener

@@ -11,8 +11,8 @@ import pytest
 from ha.cluster.engines import BALANCERS, STORES
 from ha.cluster.plan import PROGRAMS
 from ha.spec import Engine, Etcd, Fault, LoadBalancer, LoadBalancerEngine, Target, rules
-from ha.spec.engines import ENGINES, default_engine
 from ha.spec.faults import FAULT_KINDS
+from ha.spec.kubernetes.engines import ENGINES, default_engine
 from ha.spec.load import load_topology
 from ha.spec.problems import Problems
 

@@ -22,7 +22,7 @@ from ha.experiment.run import Observed
 from ha.history import FaultEvent
 from ha.history.result import NodeRecord
 from ha.spec import Experiment, Scenario, Topology, Workload
-from ha.spec.system import ClientSpec, RoleSpec, SystemSpec
+from ha.spec.custom.system import ClientSpec, RoleSpec, SystemSpec
 from ha.workload import LoadGenerator
 from ha.world.sim.scheduling import deterministic
 

@@ -3,7 +3,7 @@
 import pytest
 
 from ha.custom.probes import match
-from ha.spec.system import Probe
+from ha.spec.custom.system import Probe
 
 
 @pytest.mark.parametrize(

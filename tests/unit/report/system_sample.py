@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ha.history import Event, FaultEvent, LeaderClaim, NodeReady, PhaseEvent
 from ha.history.result import Checks, FaultRecord, NodeRecord, Recovery, Run, SystemRecord
 from ha.spec import Topology
-from ha.spec.system import SystemSpec
+from ha.spec.custom.system import SystemSpec
 from tests.unit.report.sample import BOOT_S, KILL_S, sample
 
 TAKEOVER_S = KILL_S + 0.5

@@ -15,7 +15,7 @@ from ha.report.finding import finding
 from ha.report.leadership import Rivalry, rivalries
 from ha.report.run_lanes import lane_groups
 from ha.spec import Scenario
-from ha.spec.system_file import default_experiment
+from ha.spec.custom.file import default_experiment
 from tests.unit.compare.compared import comparison as of_clusters
 from tests.unit.report.system_sample import KUBERNETES_WORDS, TAKEOVER_S, system, system_run
 from tests.unit.report.views import Page, printed

@@ -12,7 +12,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from ha.spec.engines import Program
+from ha.spec.kubernetes.engines import Program
 from ha.world.real.installation.source import InstallationError, Progress
 
 _TIMEOUT_S = 900

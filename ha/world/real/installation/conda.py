@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 from urllib.parse import unquote, urlsplit
 
-from ha.spec.engines import Program
+from ha.spec.kubernetes.engines import Program
 from ha.world.real.installation.source import InstallationError, Progress, UnavailableError
 from ha.world.real.python_packages import install_command
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from ha.spec.engines import PROGRAMS, REAL_ENGINES, Program
+from ha.spec.kubernetes.engines import PROGRAMS, REAL_ENGINES, Program
 from ha.spec.problems import NOTES
 from ha.world.real.external_programs import (
     ExternalProgram,

@@ -18,7 +18,7 @@ from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import urlopen
 
-from ha.spec.engines import Program
+from ha.spec.kubernetes.engines import Program
 from ha.world.real.external_programs import matches, version_numbers
 from ha.world.real.installation.source import InstallationError, Progress, UnavailableError
 

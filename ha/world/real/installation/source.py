@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Protocol
 
-from ha.spec.engines import Program
+from ha.spec.kubernetes.engines import Program
 
 
 class InstallationError(Exception):

@@ -9,7 +9,7 @@ import trio
 
 from ha import http
 from ha.model import balancer
-from ha.spec.haproxy import read_haproxy
+from ha.spec.kubernetes.haproxy import read_haproxy
 from tests.fakes.world import FakeWorld
 from tests.unit.model.balancer.cluster import ApiServer, Cluster
 

@@ -10,7 +10,7 @@ from ha.check.kubernetes.virtual_ip import split_brains
 from ha.history import VirtualIpChange
 from ha.history.result import Window
 from ha.model.balancer import vrrp
-from ha.spec.keepalived import Track
+from ha.spec.kubernetes.keepalived import Track
 from ha.spec.load import load_topology
 from ha.spec.override import override_topology
 from ha.world.sim import open_world, simulate

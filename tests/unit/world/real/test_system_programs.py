@@ -2,8 +2,8 @@
 
 import pytest
 
+from ha.spec.custom.system import ClientSpec, RoleSpec, SystemSpec
 from ha.spec.problems import SpecError
-from ha.spec.system import ClientSpec, RoleSpec, SystemSpec
 from ha.world.real.system_programs import base_environment, check_executables
 
 

@@ -1,4 +1,4 @@
-"""Checks and completes the fields of `ha.spec.operators`."""
+"""Checks and completes the fields of `ha.spec.kubernetes.operators`."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from ha.spec import system_rules
+from ha.spec.custom import rules as system_rules
+from ha.spec.custom.system import ClientSpec, RoleSpec, SystemSpec
 from ha.spec.faults import FAULT_KINDS
-from ha.spec.manifests import read_manifests
+from ha.spec.kubernetes.manifests import read_manifests
+from ha.spec.kubernetes.operators import Program
 from ha.spec.model import Experiment, Fault, Topology
-from ha.spec.operators import Program
 from ha.spec.problems import Problems, Report, SpecError, join, report_duplicates
-from ha.spec.system import ClientSpec, RoleSpec, SystemSpec
 from ha.spec.targets import SELECTORS, is_about_leader
 from ha.spec.vocabulary import CLIENTS, COMPONENTS
 

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from ha.spec.config_lines import Named, read_config
-from ha.spec.haproxy import HaproxyFile, read_haproxy
-from ha.spec.keepalived import KeepalivedFile, read_keepalived
+from ha.spec.kubernetes.config_lines import Named, read_config
+from ha.spec.kubernetes.haproxy import HaproxyFile, read_haproxy
+from ha.spec.kubernetes.keepalived import KeepalivedFile, read_keepalived
 from ha.spec.model import Topology
 from ha.spec.parse import read_text
 from ha.spec.problems import Report, SpecError

@@ -13,10 +13,10 @@ from ha.cli import errors
 from ha.cli.main import main
 from ha.spec import Fault, Probe, Target, Topology, rules
 from ha.spec.catalogue import catalogue
+from ha.spec.custom.rules import FAULTS, UNSUPPORTED_FAULTS
 from ha.spec.load import load, load_topology, scenario
 from ha.spec.problems import Problems, SpecError
 from ha.spec.schema import schema
-from ha.spec.system_rules import FAULTS, UNSUPPORTED_FAULTS
 from ha.spec.targets import Targets
 from ha.spec.write import dump
 from tests.unit.spec.conftest import EXPERIMENT, SYSTEM, TOPOLOGY

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ha.spec.system import Probe
+from ha.spec.custom.system import Probe
 
 LEADER_PERIOD_S, READY_PERIOD_S, _COMMAND_PERIOD_S = 0.1, 0.25, 0.5
 """The shortest pauses between two probes of a node."""

@@ -12,7 +12,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ha.spec.engines import engine_of
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.model import Topology
 from ha.spec.problems import Report
 

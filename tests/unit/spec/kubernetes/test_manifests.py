@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from ha.spec.kubernetes.manifests import read_manifests
 from ha.spec.load import scenario
-from ha.spec.manifests import read_manifests
 from ha.spec.problems import SpecError
 from ha.spec.write import dump
 

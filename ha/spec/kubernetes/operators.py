@@ -7,7 +7,7 @@ from typing import Annotated, Literal, TypeAlias
 import msgspec
 from msgspec import Meta
 
-from ha.spec.system import Command, Probe, Template
+from ha.spec.custom.system import Command, Probe, Template
 from ha.spec.vocabulary import Name
 
 _PATHS = (

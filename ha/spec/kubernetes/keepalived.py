@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from ha.spec.config_lines import Line, Named
+from ha.spec.kubernetes.config_lines import Line, Named
 
 _WORD = re.compile(r'"(?:\\.|[^"\\])*"|[#!].*|(?:\$\{\w+\}|[^\s{}"#!])+|[{}"]')
 _NUMBER = r"[0-9]{1,9}(\.[0-9]+)?"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ha.spec.durations import format_duration
-from ha.spec.engine_fields import VirtualIp
+from ha.spec.kubernetes.engine_fields import VirtualIp
 from ha.spec.model import Experiment, Topology
 from ha.spec.problems import Report
 

@@ -12,8 +12,8 @@ from typing import Literal
 from msgspec.structs import replace
 
 from ha.spec.comparison import ComparedFailure, Comparison
+from ha.spec.custom.file import default_experiment
 from ha.spec.model import Experiment, Fault, Scenario, Target
-from ha.spec.system_file import default_experiment
 from ha.spec.vocabulary import FaultName
 
 QUICK_FAILURES = 2

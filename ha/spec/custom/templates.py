@@ -13,8 +13,8 @@ from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import NamedTuple
 
+from ha.spec.custom.system import SystemSpec
 from ha.spec.problems import nearest
-from ha.spec.system import SystemSpec
 
 PLACEHOLDERS: Mapping[str, str] = {
     "{here}": "the folder of the file",

@@ -7,12 +7,12 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from pathlib import PurePosixPath
 
+from ha.spec.custom.system import CLIENT_OPTIONS, CLIENT_WORKLOADS, PROMISES, ClientSpec, Probe, RoleSpec, SystemSpec
+from ha.spec.custom.templates import INHERITED, Scope, TemplateError, expand
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.model import Experiment, LogLine, Workload
 from ha.spec.problems import Problem, Report, SpecError, join_or, nearest, report_duplicates
-from ha.spec.system import CLIENT_OPTIONS, CLIENT_WORKLOADS, PROMISES, ClientSpec, Probe, RoleSpec, SystemSpec
 from ha.spec.targets import is_about_leader
-from ha.spec.templates import INHERITED, Scope, TemplateError, expand
 from ha.spec.vocabulary import CLIENTS, FaultName
 from ha.spec.workload_kinds import WorkloadType
 from ha.spec.workloads import single_client_limits

@@ -8,10 +8,10 @@ import msgspec
 from msgspec import Meta, field
 from msgspec.structs import asdict
 
+from ha.spec.custom.system import SystemSpec
 from ha.spec.expect import Expect
 from ha.spec.model import Experiment, Fault, Target, Workload
 from ha.spec.steps import Steps
-from ha.spec.system import SystemSpec
 from ha.spec.vocabulary import CLIENTS, Name, Period
 
 _WORKLOADS = {

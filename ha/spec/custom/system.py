@@ -1,7 +1,7 @@
 """``kind: System``: a user's replicated system, described by the programs that its nodes run.
 
 Such a file loads as a `Topology` whose `system` is set. Fields of type `Template` hold placeholders, which
-`ha.spec.templates` expands. `ha.spec.system_rules` checks the rest, and `ha.custom` runs the system.
+`ha.spec.custom.templates` expands. `ha.spec.custom.rules` checks the rest, and `ha.custom` runs the system.
 """
 
 from __future__ import annotations

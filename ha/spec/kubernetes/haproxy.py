@@ -1,7 +1,7 @@
 """Reads a user's haproxy.cfg: the lines that the real HAProxy may run, and the settings of the model.
 
 Only the proxy in front of the API servers is used, with its ``defaults`` and ``global``. Where the file is silent, the
-values are HAProxy's defaults. `ha.spec.haproxy_keywords` decides what becomes of each line.
+values are HAProxy's defaults. `ha.spec.kubernetes.haproxy_keywords` decides what becomes of each line.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from typing import Literal
 
 import msgspec
 
-from ha.spec import haproxy_keywords as keywords
-from ha.spec.config_lines import Line, Named
+from ha.spec.kubernetes import haproxy_keywords as keywords
+from ha.spec.kubernetes.config_lines import Line, Named
 
 _PART = r"""\\x[0-9a-fA-F]{2}|\\.?|"(?:\\.|[^"\\])*"|'[^']*'"""
 _WORD = re.compile(rf"""(?:{_PART}|[^\s"'\\#])+|#.*|["']""")

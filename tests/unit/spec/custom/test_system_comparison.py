@@ -3,10 +3,10 @@
 from msgspec.structs import replace
 
 from ha.spec import Fault, Scenario, Target, Topology
+from ha.spec.custom.comparison import compare_systems
+from ha.spec.custom.file import default_experiment
 from ha.spec.load import load_topology
 from ha.spec.problems import Problems
-from ha.spec.system_comparison import compare_systems
-from ha.spec.system_file import default_experiment
 from tests.unit.report.system_sample import system
 
 

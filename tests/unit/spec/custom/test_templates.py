@@ -1,7 +1,7 @@
 import pytest
 
 from ha.spec import ClientSpec, RoleSpec, SystemSpec
-from ha.spec.templates import Scope, TemplateError, expand
+from ha.spec.custom.templates import Scope, TemplateError, expand
 
 SYSTEM = SystemSpec(
     name="mine",

@@ -9,7 +9,7 @@ from ha.spec.catalogue import SYSTEMS, catalogue, kind_in
 from ha.spec.load import scenario
 from ha.spec.rules import advice
 
-PAGE = Path(__file__).parents[3] / "docs/systems/example-systems.md"
+PAGE = Path(__file__).parents[4] / "docs/systems/example-systems.md"
 EXAMPLES = [name for name, path in catalogue().items() if path.parent.name == SYSTEMS and kind_in(path) == "system"]
 PACKAGED = ["redis-sentinel", "postgres-patroni", "postgres-patroni-sync", "zookeeper", "nats-jetstream", "etcd"]
 

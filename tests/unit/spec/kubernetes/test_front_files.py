@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from ha.model.balancer import Config, haproxy, keepalived, vrrp
-from ha.spec.front_files import front_notes, keepalived_files
-from ha.spec.haproxy import read_haproxy
-from ha.spec.keepalived import Track, read_keepalived
+from ha.spec.kubernetes.front_files import front_notes, keepalived_files
+from ha.spec.kubernetes.haproxy import read_haproxy
+from ha.spec.kubernetes.keepalived import Track, read_keepalived
 from ha.spec.load import load_topology, scenario
 from ha.spec.problems import SpecError
 from ha.spec.write import dump
@@ -199,7 +199,7 @@ def test_fields_that_do_not_fit_the_file_are_refused(tmp_path: Path, fields: str
     [("shutdown-sessions", (2, True)), ("quick-checks", (0.5, False)), ("quick-shutdown", (0.5, True))],
 )
 def test_model_applies_all_of_a_shipped_file(name: str, settings: tuple[float, bool]) -> None:
-    file = read_haproxy((Path(__file__).parents[3] / "topologies" / "haproxy" / f"{name}.cfg").read_text())
+    file = read_haproxy((Path(__file__).parents[4] / "topologies" / "haproxy" / f"{name}.cfg").read_text())
     assert [(one.inter_s, one.shuts_sessions) for one in file.servers] == [settings] * 3
     assert file.left_out == file.unmodelled == []
 
@@ -211,5 +211,5 @@ def test_peers_with_different_passwords_are_refused(tmp_path: Path) -> None:
 
 
 def test_the_global_default_of_verification_is_named_as_left_out() -> None:
-    text = (Path(__file__).parents[3] / "topologies" / "haproxy" / "quick-checks.cfg").read_text()
+    text = (Path(__file__).parents[4] / "topologies" / "haproxy" / "quick-checks.cfg").read_text()
     assert read_haproxy(f"global\n  ssl-server-verify none\n{text}").left_out == [(2, "ssl-server-verify")]

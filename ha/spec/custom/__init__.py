@@ -1,0 +1,1 @@
+"""The fields and the rules of a user's own system: ``kind: System``."""

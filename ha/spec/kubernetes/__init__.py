@@ -1,0 +1,1 @@
+"""The fields and the rules that only Kubernetes has."""
