@@ -8,10 +8,13 @@ from pathlib import Path
 from posixpath import relpath
 
 from ha.spec import parse
+from ha.spec.config_lines import Named, read_config
 from ha.spec.foreign import kind, kubeadm
 from ha.spec.foreign.draft import Draft
 from ha.spec.foreign.fields import api_group, child, items, text
 from ha.spec.foreign.settings import Setting
+from ha.spec.haproxy import HaproxyFile, read_haproxy
+from ha.spec.keepalived import KeepalivedFile, read_keepalived
 from ha.spec.parse import Node
 from ha.spec.problems import ROOT, Problem, SpecError
 
@@ -27,20 +30,19 @@ _SECTIONS = {
 def read_cluster(paths: Sequence[Path], directory: Path) -> Draft:
     """`directory`: where the topology will be. Raises SpecError."""
     draft = Draft()
-    front: dict[str, Path] = {}
-    for path in dict.fromkeys(paths):
-        tool = _tool_of(path)
-        if tool == "YAML":
-            _add_yaml(draft, path)
-        elif front.setdefault(tool, path) != path:
-            raise _unusable(
-                path, 1, f"{front[tool]} configures {tool} already", "one file, which all load balancers run"
-            )
-    if "HAProxy" in front:
-        _add_haproxy(draft, front["HAProxy"], directory)
-    if "keepalived" in front:
-        _add_keepalived(draft, front["keepalived"], directory)
-    kubeadm.carry_over(draft, has_front=bool(front))
+    tools = {path: _tool_of(path) for path in paths}
+    documents, routers, balancers = ([path for path in tools if tools[path] == tool] for tool in _SECTIONS)
+    if balancers[1:]:
+        raise _unusable(
+            balancers[1], 1, f"{balancers[0]} configures HAProxy already", "one file for all load balancers"
+        )
+    for path in documents:
+        _add_yaml(draft, path)
+    if balancers:
+        _add_haproxy(draft, balancers[0], directory)
+    if routers:
+        _add_keepalived(draft, routers, directory)
+    kubeadm.carry_over(draft, has_front=bool(balancers or routers))
     return draft
 
 
@@ -59,13 +61,33 @@ def _unusable(path: Path, line: int, message: str, allowed: str = _ALLOWED) -> S
 
 
 def _add_haproxy(draft: Draft, path: Path, directory: Path) -> None:
+    found = read_haproxy(read_config(path), str(path))
     draft.set("load_balancer.config", relpath(path.resolve(), directory.resolve()))
+    if draft.counts.setdefault("control-plane", len(found.servers)) != len(found.servers):
+        draft.assumptions.append(f"The control planes are those of kind. {path} lists {len(found.servers)}.")
     draft.counts["load-balancer"] = 1
+    _list_unapplied(draft, path, found)
 
 
-def _add_keepalived(draft: Draft, path: Path, directory: Path) -> None:
-    draft.set("virtual_ip.config", relpath(path.resolve(), directory.resolve()))
-    draft.counts["load-balancer"] = 2
+def _add_keepalived(draft: Draft, paths: Sequence[Path], directory: Path) -> None:
+    """`paths`: the file of the first load balancer, or of each."""
+    files = {path: read_keepalived(read_config(path), str(path)) for path in paths}
+    first, *peers = (relpath(path.resolve(), directory.resolve()) for path in paths)
+    draft.set("virtual_ip.config", first)
+    if peers:
+        draft.set("virtual_ip.peer_configs", peers)
+    draft.counts["load-balancer"] = count = 1 + (len(peers) or files[paths[0]].peers or 1)
+    draft.assumptions.append(f"load-balancer nodes: {count}. They share no machine with a control plane.")
+    for path, found in files.items():
+        _list_unapplied(draft, path, found, found.scripts)
+
+
+def _list_unapplied(
+    draft: Draft, path: Path, found: HaproxyFile | KeepalivedFile, scripts: Sequence[Named] = ()
+) -> None:
+    reasons = {"": found.left_out, "only --real applies it": found.unmodelled, "a built-in check replaces it": scripts}
+    for reason, settings in reasons.items():
+        draft.unapplied += [Problem(file=str(path), line=line, field=name, message=reason) for line, name in settings]
 
 
 def _add_yaml(draft: Draft, path: Path) -> None:

@@ -26,6 +26,27 @@ nodes:
 - role: control-plane
   kubeadmConfigPatches: ["{kind: ClusterConfiguration, etcd: {local: {extraArgs: {election-timeout: '9000'}}}}"]
 """
+HAPROXY = """\
+listen api
+    bind *:6443
+    mode tcp
+    server one 192.0.2.1:6443 check
+    server two 192.0.2.2:6443 check
+"""
+KEEPALIVED = """\
+vrrp_instance api {
+    interface eth0
+    virtual_router_id 7
+    notify_master /opt/page-someone
+    unicast_peer {
+        192.0.2.8
+        192.0.2.9
+    }
+    virtual_ipaddress {
+        192.0.2.10
+    }
+}
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -101,6 +122,18 @@ def test_kind_supplies_the_nodes_and_the_patches_of_the_first_one(capsys: pytest
     assert listed_lines(capsys) == [8, 10]
 
 
+def test_the_files_of_the_front_count_the_nodes(capsys: pytest.CaptureFixture[str]) -> None:
+    topology = converted(KEEPALIVED, HEAD, HAPROXY)
+    assert (topology.count("control-plane"), topology.count("load-balancer")) == (2, 3)
+    assert None not in (topology.load_balancer.config, topology.virtual_ip.config)
+    assert 4 in listed_lines(capsys)
+
+
+def test_each_load_balancer_can_bring_its_keepalived_file() -> None:
+    topology = converted(KEEPALIVED, KEEPALIVED.replace("eth0", "eth0\n    priority 90"))
+    assert (topology.count("load-balancer"), len(topology.virtual_ip.peer_configs)) == (2, 1)
+
+
 def test_the_config_map_of_a_running_cluster_is_read() -> None:
     data = {"ClusterConfiguration": HEAD + "controlPlaneEndpoint: a"}
     assert converted(json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "data": data})).count("control-plane") == 3
@@ -119,6 +152,7 @@ def test_the_config_map_of_a_running_cluster_is_read() -> None:
         (HEAD + "apiServer: {extraArgs: {goaway-chance: 'https://a.example'}}", 3),
         (HEAD + "controllerManager: {extraArgs: {node-monitor-period: 5}}", 3),
         (HEAD + "etcd: {local: {extraArgs: {snapshot-count: 5,\n  heartbeat-interval: 900}}}", 4),
+        (HAPROXY.replace("check", "check inter soon", 1), 4),
         (KIND.replace("3000", "3s"), 7),
     ],
 )
