@@ -25,8 +25,8 @@ _libc = ctypes.CDLL(None)
 def long_logs(directory: Path) -> dict[Path, int]:
     """Return the logs of a run that exceed the limit, with the excess in bytes. One that was cut still does."""
     found = {}
-    with suppress(FileNotFoundError):  # the user has deleted logs
-        for path in sorted(directory.glob("logs/*/*.log")):
+    for path in sorted(directory.glob("logs/*/*.log")):
+        with suppress(FileNotFoundError):  # the user has deleted it
             if (excess_bytes := path.stat().st_size - LOG_BYTES_MAX) > 0:
                 found[path] = excess_bytes
     return found

@@ -6,6 +6,7 @@ protects against a server that exchanges both, so a redirect may not leave it.
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import platform
 import re
@@ -124,4 +125,6 @@ def _open(url: str) -> Iterator[HTTPResponse]:
         raise failure(f"cannot download {url}: {error}") from error
     except (OSError, HTTPException, ValueError) as error:
         advice = "Check the network, or name a mirror with --releases URL."
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            advice = "Free some space, or set XDG_CACHE_HOME to another disk."
         raise InstallationError(f"cannot download {url}: {error}\n{advice}") from error
