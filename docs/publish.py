@@ -29,9 +29,9 @@ from typing import get_args
 import msgspec
 import yaml
 
-from ha.cli.errors import INTERRUPTED
 from ha.compare.comparison import complete_rounds
 from ha.compare.report import comparison
+from ha.control.errors import INTERRUPTED
 from ha.experiment import environment
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult

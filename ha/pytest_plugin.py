@@ -87,7 +87,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Result[pytes
 
 def _repeat(item: pytest.Item) -> str:
     """The command that runs one test again. Its id would not do: it starts at the root, and xdist may extend it."""
-    from ha.cli.repeat import program  # noqa: PLC0415  (most tests do not need it)
+    from ha.control.repeat import program  # noqa: PLC0415  (most tests do not need it)
 
     names = [node.name for node in takewhile(lambda node: not isinstance(node, pytest.File), item.listchain()[::-1])]
     test = "::".join([relpath(item.path, item.config.invocation_params.dir), *reversed(names)])

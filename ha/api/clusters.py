@@ -21,14 +21,15 @@ from rich.console import Console
 from ha.api import RUNNING
 from ha.api.command import new_directory, short_name, start, to_words
 from ha.api.errors import BadInputError, Error, NotAttestedError, NotHealthyError, StepFailedError
-from ha.cli import chaos, errors, step
-from ha.cli.escaping import escape
-from ha.cli.local_clusters import local_cluster
+from ha.cli import chaos, step
 from ha.cli.parser import add_fault_arguments, add_step_arguments
-from ha.cli.repeat import command
 from ha.cli.status import Report, render
 from ha.cli.wait import wait_healthy
 from ha.cluster.cluster_state import ClusterState
+from ha.control import errors
+from ha.control.escaping import escape
+from ha.control.local_clusters import local_cluster
+from ha.control.repeat import command
 from ha.history import FaultEvent, StepEvent
 from ha.report.terminal import step_details
 from ha.report.text import fault_progress

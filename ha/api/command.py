@@ -16,8 +16,8 @@ from typing import IO
 
 from ha.api.errors import BadInputError, Error
 from ha.api.guard import EXITED
-from ha.cli import errors
-from ha.cli.run_directory import RUNS
+from ha.control import errors
+from ha.control.run_directory import RUNS
 
 _LOG = logging.getLogger("ha")
 _NOTE = re.compile(r"ha: (note: |open )")

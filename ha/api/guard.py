@@ -87,8 +87,8 @@ def _children() -> set[int]:
 
 def _delete(name: str) -> None:
     """Delete the files of a cluster, unless the name was invalid or belongs to another keeper."""
-    from ha.cli.errors import CommandError  # noqa: PLC0415  (slow to import)
-    from ha.cli.local_clusters import is_name, local_cluster  # noqa: PLC0415
+    from ha.control.errors import CommandError  # noqa: PLC0415  (slow to import)
+    from ha.control.local_clusters import is_name, local_cluster  # noqa: PLC0415
 
     with suppress(CommandError):  # there is no home directory, or another keeper has taken the name meanwhile
         cluster = local_cluster(name)

@@ -9,7 +9,7 @@ import msgspec
 
 from ha.api import FINISHED
 from ha.api.command import new_directory, short_name, start, to_words
-from ha.cli.escaping import escape
+from ha.control.escaping import escape
 from ha.history import result
 from ha.spec.vocabulary import (
     Behaviour,

@@ -8,14 +8,14 @@ from multiprocessing import cpu_count
 from pathlib import Path
 
 from ha.bench.programs import with_programs
-from ha.cli import errors
 from ha.cli.console import progress_console, show
-from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
-from ha.cli.repeat import command
-from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
 from ha.cli.topology_options import topology_options, topology_words
 from ha.compare.measure import CannotMeasureError, InterruptedBenchmarkError
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.repeat import command
+from ha.control.run_directory import copy_inputs, create_run_directory, warn_if_large
 from ha.history.benchmark import BenchmarkResult
 from ha.history.result import Run
 from ha.report.progress import BenchmarkProgress

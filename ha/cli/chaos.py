@@ -12,11 +12,11 @@ import msgspec
 import msgspec.inspect
 import trio
 
-from ha.cli import errors
-from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
-from ha.cli.local_clusters import running_cluster
-from ha.cli.repeat import command
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.local_clusters import running_cluster
+from ha.control.repeat import command
 from ha.history import FaultEvent, ProcessRestart
 from ha.report.text import evidence_summary, fault_progress
 from ha.spec import Fault, Topology, rules

@@ -18,11 +18,11 @@ from msgspec import structs
 from ha.check import system_history
 from ha.check.linearizability.model import Model
 from ha.check.recorded_history import check_history, explain, has_write
-from ha.cli import errors
 from ha.cli.console import progress_console, show
-from ha.cli.errors import CommandError
 from ha.cli.history_files import read_events, read_history, read_promises, whole_histories
 from ha.cli.json_output import show_json
+from ha.control import errors
+from ha.control.errors import CommandError
 from ha.history import Event
 from ha.history.columns import OUTCOMES
 from ha.history.formats import FORMATS, History

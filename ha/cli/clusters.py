@@ -1,4 +1,4 @@
-"""``ha up`` and ``ha down``: clusters that keep running. See `ha.cli.local_clusters` for their files."""
+"""``ha up`` and ``ha down``: clusters that keep running. See `ha.control.local_clusters` for their files."""
 
 from __future__ import annotations
 
@@ -14,12 +14,14 @@ from typing import IO
 
 import trio
 
-from ha.cli import errors
 from ha.cli.console import progress_console
-from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.json_output import show_json
-from ha.cli.local_clusters import (
+from ha.cli.topology_options import topology_options
+from ha.cluster.cluster_state import ClusterState
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.local_clusters import (
     CANNOT_START,
     LOCKED,
     NOT_READY,
@@ -32,9 +34,7 @@ from ha.cli.local_clusters import (
     local_cluster,
     local_clusters,
 )
-from ha.cli.repeat import command
-from ha.cli.topology_options import topology_options
-from ha.cluster.cluster_state import ClusterState
+from ha.control.repeat import command
 from ha.report.progress import StepProgress
 from ha.report.text import plural
 from ha.spec import Topology

@@ -11,16 +11,16 @@ from pathlib import Path
 import msgspec
 
 from ha.bench.programs import with_programs
-from ha.cli import errors
 from ha.cli.console import progress_console, show
-from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.notes import comparison_notes
-from ha.cli.repeat import command
-from ha.cli.run_directory import copy_inputs, create_run_directory, warn_if_large
 from ha.cli.topology_options import topology_options, topology_words
 from ha.compare.measure import CannotMeasureError
 from ha.compare.report import comparison
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.repeat import command
+from ha.control.run_directory import copy_inputs, create_run_directory, warn_if_large
 from ha.report.progress import BenchmarkProgress
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import argcomplete
 
-from ha.cli import errors
+from ha.control import errors
 from ha.spec.catalogue import catalogue
 
 _CATALOGUE_ARGUMENTS = frozenset({"file", "files", "topology", "chaos"})

@@ -20,7 +20,7 @@ from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 
 from ha.check.repair import steps_of
-from ha.cli.escaping import escape, unescaped
+from ha.control.escaping import escape, unescaped
 from ha.history.result import Run
 from ha.report.terminal import details, summary
 

@@ -12,8 +12,8 @@ from secrets import randbelow
 
 import msgspec
 
-from ha.cli import errors
-from ha.cli.errors import CommandError
+from ha.control import errors
+from ha.control.errors import CommandError
 from ha.experiment.simulation import TraceRecord
 from ha.history.result import Result
 from ha.world.sim import first_difference

@@ -8,9 +8,9 @@ from pathlib import Path
 from rich.table import Table
 from rich.text import Text
 
-from ha.cli import errors
 from ha.cli.console import show
 from ha.cli.json_output import show_json
+from ha.control import errors
 from ha.world.real.doctor import examine
 
 _STYLES = {"ok": "green", "warning": "yellow", "missing": "dim", "error": "red"}

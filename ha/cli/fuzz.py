@@ -12,13 +12,13 @@ from tempfile import TemporaryFile
 
 import msgspec
 
-from ha.cli import errors
 from ha.cli.console import progress_console
-from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.json_output import show_json
-from ha.cli.repeat import command
 from ha.concurrency import background
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.repeat import command
 from ha.fuzz.dask import ClusterError, cluster
 from ha.fuzz.search import Failure, Limits, Tally, search
 from ha.fuzz.tasks import CYCLE, Space

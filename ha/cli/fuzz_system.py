@@ -13,13 +13,13 @@ from time import monotonic  # noqa: TID251  (the budget is real time)
 import msgspec
 
 from ha.chaos.injector import describe
-from ha.cli import errors
-from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.parser import parser
-from ha.cli.repeat import command
-from ha.cli.run_directory import create_run_directory
 from ha.cli.run_once import run_once
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.repeat import command
+from ha.control.run_directory import create_run_directory
 from ha.fuzz.search import Limits
 from ha.fuzz.system_search import Outcome, SystemFailure, SystemSearch
 from ha.history.result import Result

@@ -6,8 +6,8 @@ import argparse
 import re
 from pathlib import Path
 
-from ha.cli import errors, repeat
-from ha.cli.errors import CommandError
+from ha.control import errors, repeat
+from ha.control.errors import CommandError
 from ha.spec.foreign.cluster import read_cluster
 from ha.spec.foreign.fields import valid_name
 from ha.spec.load import load_topology

@@ -9,9 +9,9 @@ from os import environ  # noqa: TID251  (a mirror is a setting of the machine)
 
 from rich.progress import BarColumn, Progress, SpinnerColumn, TaskProgressColumn, TextColumn
 
-from ha.cli import errors
 from ha.cli.console import progress_console
 from ha.cli.json_output import show_json
+from ha.control import errors
 from ha.world.real.installation import installer
 from ha.world.real.installation.conda import CHANNEL
 from ha.world.real.installation.source import InstallationError, UnavailableError

@@ -12,7 +12,7 @@ from typing import TypeVar
 
 import trio
 
-from ha.cli import errors
+from ha.control import errors
 from ha.experiment.failures import unwrapped_errors
 from ha.world.real.daemon import exit_now
 

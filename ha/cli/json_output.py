@@ -6,7 +6,7 @@ import sys
 
 import msgspec
 
-from ha.cli.escaping import escape_json
+from ha.control.escaping import escape_json
 
 
 def show_json(value: object) -> None:

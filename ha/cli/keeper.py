@@ -14,7 +14,7 @@ from secrets import randbelow
 import msgspec
 
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
-from ha.cli.local_clusters import CANNOT_START, LOCKED, NOT_READY, KeeperArguments, LocalCluster, local_cluster
+from ha.control.local_clusters import CANNOT_START, LOCKED, NOT_READY, KeeperArguments, LocalCluster, local_cluster
 from ha.experiment import worlds
 from ha.experiment.keep import Describe, ServePage, serve_system
 from ha.spec import Topology

@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 from rich.text import Text
 
-from ha.cli import errors
 from ha.cli.console import show
 from ha.cli.json_output import show_json
+from ha.control import errors
 from ha.report.terminal import plain_table
 from ha.spec import Benchmark, Experiment, Topology
 from ha.spec.catalogue import catalogue, kind_in

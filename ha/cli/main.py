@@ -15,9 +15,9 @@ from os import environ  # noqa: TID251  (the shell sets a variable when it asks 
 from pathlib import Path
 from pkgutil import resolve_name
 
-from ha.cli import errors
-from ha.cli.escaping import escape, escaping_streams
 from ha.cli.parser import parser
+from ha.control import errors
+from ha.control.escaping import escape, escaping_streams
 from ha.spec.problems import NOTES, SpecError
 
 _COMMANDS = {

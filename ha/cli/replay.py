@@ -23,16 +23,16 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from ha.cli import errors
 from ha.cli.chaos import parse_fault
 from ha.cli.console import show
-from ha.cli.errors import CommandError
 from ha.cli.interrupts import is_interrupt
 from ha.cli.notes import scaling_note
 from ha.cli.parser import add_fault_arguments
 from ha.cli.replay_kubectl import run_kubectl
 from ha.cli.replay_raft import raft_logs
 from ha.cluster.system import KUBERNETES
+from ha.control import errors
+from ha.control.errors import CommandError
 from ha.experiment.simulation import HungError, run_scenario
 from ha.experiment.steering import Steering
 from ha.live.observations import Observations

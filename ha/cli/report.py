@@ -12,13 +12,13 @@ from typing import TypeVar
 
 import msgspec
 
-from ha.cli import errors
 from ha.cli.console import show, show_summary
-from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
-from ha.cli.run_directory import RUNS
 from ha.compare.report import comparison
 from ha.compare.report import page as comparison_page
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.run_directory import RUNS
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
 from ha.history.formats.format import as_utf8

@@ -12,13 +12,13 @@ from secrets import randbelow
 import msgspec
 from rich.text import Text
 
-from ha.cli import errors
 from ha.cli.console import show, show_summary
-from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
 from ha.cli.notes import digest_note, rate_note, scaling_note
-from ha.cli.run_directory import create_run_directory
 from ha.cli.topology_options import topology_options
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.run_directory import create_run_directory
 from ha.history.result import Run, Verdict
 from ha.report.finding import finding
 from ha.report.terminal import mark, plain_table

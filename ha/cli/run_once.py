@@ -14,15 +14,15 @@ from pathlib import Path
 
 import msgspec
 
-from ha.cli import errors
 from ha.cli.console import progress_console
 from ha.cli.determinism import check_determinism
-from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, is_interrupt, run_interruptible
-from ha.cli.repeat import command
-from ha.cli.run_directory import copy_inputs, create_run_directory, run_directory, warn_if_large
 from ha.cli.topology_options import topology_words
 from ha.concurrency import background
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.repeat import command
+from ha.control.run_directory import copy_inputs, create_run_directory, run_directory, warn_if_large
 from ha.experiment import processes
 from ha.experiment.recording import Listener
 from ha.experiment.simulation import HungError, run_scenario

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from ha.cli import errors
 from ha.cli.json_output import show_json
+from ha.control import errors
 from ha.spec import schema as json_schema
 
 

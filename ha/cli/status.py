@@ -16,16 +16,17 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from ha.cli import errors, system_status
 from ha.cli.console import result_console, show
 from ha.cli.interrupts import is_interrupt
 from ha.cli.json_output import show_json
-from ha.cli.local_clusters import Condition, DamagedError, LocalCluster, existing_cluster, local_clusters
-from ha.cli.system_status import SystemReport
 from ha.cluster.cluster_state import ClusterState
 from ha.cluster.ports import KUBE_PROXY, LOAD_BALANCER_STATS
 from ha.cluster.view import MemberStatus, fetch, leader_of, member_status
 from ha.concurrency import gather
+from ha.control import custom as system_status
+from ha.control import errors
+from ha.control.custom import SystemReport
+from ha.control.local_clusters import Condition, DamagedError, LocalCluster, existing_cluster, local_clusters
 from ha.history.result import NodeRecord
 from ha.http import Client, HttpError
 from ha.model.etcd import REFUSED, SERVING

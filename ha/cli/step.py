@@ -13,13 +13,13 @@ import msgspec
 import msgspec.inspect
 import trio
 
-from ha.cli import errors
 from ha.cli.chaos import not_accepted, send
 from ha.cli.console import show
-from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
-from ha.cli.local_clusters import running_cluster
 from ha.concurrency import background
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.local_clusters import running_cluster
 from ha.experiment.failures import unwrapped_errors
 from ha.history import StepBegin, StepEvent, StepOutcome
 from ha.report.repair import step_progress

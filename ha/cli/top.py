@@ -19,14 +19,15 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from ha.cli import errors, status
+from ha.cli import status
 from ha.cli.console import result_console, show
-from ha.cli.errors import CommandError
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
-from ha.cli.local_clusters import DamagedError, local_cluster, running_cluster
 from ha.cli.status import Members, lost_quorum
 from ha.cluster.cluster_state import ClusterState
 from ha.concurrency import background
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.local_clusters import DamagedError, local_cluster, running_cluster
 from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
 from ha.model.metrics import parse

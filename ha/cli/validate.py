@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 import sys
 
-from ha.cli import errors
 from ha.cli.json_output import show_json
+from ha.control import errors
 from ha.spec.catalogue import resolve
 from ha.spec.document import kind_of
 from ha.spec.load import load_document, scenarios

@@ -6,11 +6,12 @@ import argparse
 
 import trio
 
-from ha.cli import errors
 from ha.cli.console import show
-from ha.cli.errors import CommandError
 from ha.cli.json_output import show_json
-from ha.cli.local_clusters import (
+from ha.cli.status import Report, query, render
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.local_clusters import (
     Condition,
     DamagedError,
     LocalCluster,
@@ -19,7 +20,6 @@ from ha.cli.local_clusters import (
     local_clusters,
     running_cluster,
 )
-from ha.cli.status import Report, query, render
 from ha.spec.durations import format_duration
 
 _POLL_S = 0.2

@@ -45,7 +45,7 @@ async def serve_system(
     on_wait: Callable[[str], None],
     load_page: Callable[[], ServePage],
 ) -> None:
-    """Bring a system up and keep it until cancelled. Writes its files into `directory`: see `ha.cli.local_clusters`.
+    """Bring a system up and keep it until cancelled. Its files are in `directory`: see `ha.control.local_clusters`.
 
     `identity`: pid and start time of this process. `on_wait` is called with the first thing that the system lacks.
     """

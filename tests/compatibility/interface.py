@@ -32,7 +32,7 @@ _JSON_TYPES = {
     "doctor .findings[]": ["ha.world.real.doctor:Finding"],
     "up": ["ha.cli.clusters:ClusterState"],
     "status .clusters[]": ["ha.cli.status:ClusterReport"],
-    "status of a System .clusters[]": ["ha.cli.system_status:SystemReport"],
+    "status of a System .clusters[]": ["ha.control.custom:SystemReport", "ha.cli.system_status:SystemReport"],
     "chaos": ["ha.history:FaultEvent"],
     "step": ["ha.history:StepEvent"],
     "install .programs[]": ["ha.world.real.installation.installer:Installed"],

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from ha.cli import errors
-from ha.cli.local_clusters import local_cluster
 from ha.cli.main import main
-from ha.cli.system_status import SystemReport
+from ha.control import errors
+from ha.control.custom import SystemReport
+from ha.control.local_clusters import local_cluster
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
 from ha.history.result import Result

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from ha.cli import errors, replay
+from ha.cli import replay
 from ha.cli.main import main
 from ha.cluster.system import KUBERNETES
+from ha.control import errors
 from ha.experiment.simulation import run_scenario
 from ha.spec.load import load_scenario
 from tests.e2e.clients.conftest import require

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ha.cli import errors
+from ha.control import errors
 
 
 @pytest.mark.parametrize("redirect", [">&-", "<&- >&- 2>&-"])

@@ -4,8 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from ha.cli import chaos, errors
+from ha.cli import chaos
 from ha.cli.main import main
+from ha.control import errors
 from ha.history import FaultEvent
 from ha.spec.load import load_topology
 

@@ -12,8 +12,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from ha.cli import errors
 from ha.cli.main import main
+from ha.control import errors
 from ha.history.jsonl import encode_line
 from ha.history.store import Put, Range, StoreAnswer, StoreCall, Version
 from tests.unit.check.ops import create, op, read

@@ -8,8 +8,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from ha.cli.errors import BAD_INPUT, FAILED, OK
 from ha.cli.main import main
+from ha.control.errors import BAD_INPUT, FAILED, OK
 
 
 def lines(*operations: tuple[str, dict]) -> str:

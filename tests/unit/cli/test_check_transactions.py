@@ -6,8 +6,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from ha.cli.errors import BAD_INPUT, FAILED, INCONCLUSIVE, OK
 from ha.cli.main import main
+from ha.control.errors import BAD_INPUT, FAILED, INCONCLUSIVE, OK
 from ha.history.jsonl import encode_line
 from tests.unit.check.test_transactions import WRITE_SKEW, history
 

@@ -9,9 +9,9 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.cli.console import progress_console, show
-from ha.cli.escaping import escape, escaping_streams
 from ha.cli.json_output import show_json
 from ha.cli.main import main
+from ha.control.escaping import escape, escaping_streams
 from ha.report.progress import StepProgress
 
 CONTROLS = "\x00\x07\x08\r\x1b\x7f\x85\x9b\u202e\u2066\u2028"

@@ -8,11 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from ha.cli import errors, run, run_once
-from ha.cli.errors import CommandError
+from ha.cli import run, run_once
 from ha.cli.main import main
 from ha.cli.parser import parser
-from ha.cli.run_directory import copy_inputs, warn_if_large
+from ha.control import errors
+from ha.control.errors import CommandError
+from ha.control.run_directory import copy_inputs, warn_if_large
 from ha.experiment import worlds
 from ha.world.real import external_programs
 from ha.world.real.external_programs import ExternalProgramError

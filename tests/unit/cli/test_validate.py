@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from ha.cli import errors
 from ha.cli.main import main
+from ha.control import errors
 
 MUTANTS = """\
 apiVersion: ha/v1

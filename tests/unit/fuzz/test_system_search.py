@@ -10,9 +10,9 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from ha.cli import errors
-from ha.cli.errors import CommandError
 from ha.cli.main import main
+from ha.control import errors
+from ha.control.errors import CommandError
 from ha.fuzz.search import Limits
 from ha.fuzz.system_schedules import draw
 from ha.fuzz.system_search import SHRINK_RUNS_MAX, Outcome, SystemSearch

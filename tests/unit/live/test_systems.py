@@ -7,8 +7,8 @@ from msgspec import json
 from msgspec.structs import replace
 
 from ha.cli import status, top
-from ha.cli.local_clusters import local_cluster
-from ha.cli.system_status import assess
+from ha.control.custom import assess
+from ha.control.local_clusters import local_cluster
 from ha.custom.keep import describe
 from ha.history import Operation
 from ha.live import replay, saved, view

@@ -8,8 +8,8 @@ from random import Random
 
 import pytest
 
-from ha.cli.errors import BAD_INPUT, FAILED, INCONCLUSIVE, OK
 from ha.cli.main import main
+from ha.control.errors import BAD_INPUT, FAILED, INCONCLUSIVE, OK
 
 
 class Store:

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 import yaml
 
-from ha.cli import errors
 from ha.cli.main import main
+from ha.control import errors
 from ha.spec import Fault, Probe, Target, Topology, rules
 from ha.spec.catalogue import catalogue
 from ha.spec.custom.rules import FAULTS, UNSUPPORTED_FAULTS

@@ -17,9 +17,9 @@ from typing import Any
 
 import msgspec
 
-from ha.cli import errors
-from ha.cli.errors import CommandError
 from ha.cluster.cluster_state import ClusterState
+from ha.control import errors
+from ha.control.errors import CommandError
 from ha.spec import Topology
 from ha.system.state import SystemState
 from ha.world.real import daemon

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import msgspec
 
-from ha.cli import errors
-from ha.cli.errors import CommandError
+from ha.control import errors
+from ha.control.errors import CommandError
 from ha.history.result import Result
 from ha.world.real.folders import used_bytes
 from ha.world.real.log_limit import LOG_BYTES_MAX, long_logs

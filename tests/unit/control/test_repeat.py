@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ha.cli.repeat import command
+from ha.control.repeat import command
 
 WORDS = ["run", "my files/a.yaml", "--seed", "7"]
 
@@ -43,7 +43,7 @@ def test_activated_environment_and_uvx_need_no_uv_run(variable: str, uv: Path, m
 def test_uv_run_sets_the_variables(monkeypatch: pytest.MonkeyPatch) -> None:
     for variable in ("UV", "VIRTUAL_ENV"):
         monkeypatch.delenv(variable, raising=False)
-    source = "from ha.cli.repeat import command; print(command(['--version']))"
+    source = "from ha.control.repeat import command; print(command(['--version']))"
     line = ["uv", "run", "--offline", "--no-sync", "python", "-c", source]
     done = subprocess.run(line, capture_output=True, text=True, timeout=60, check=True)
     assert shlex.split(done.stdout) == ["uv", "run", "ha", "--version"]

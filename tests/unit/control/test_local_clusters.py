@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from ha.cli import errors
-from ha.cli.local_clusters import Condition, LocalCluster, local_cluster, local_clusters
 from ha.cli.main import main
+from ha.control import errors
+from ha.control.local_clusters import Condition, LocalCluster, local_cluster, local_clusters
 from ha.world.real import daemon
 
 

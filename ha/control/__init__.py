@@ -1,0 +1,1 @@
+"""The library below `ha.cli` and `ha.api`: finds, queries, breaks and repairs the clusters of ``ha up``."""
