@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import argparse
 import os
-import re
 import shutil
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from secrets import token_hex
 from threading import Thread
-from typing import Literal, NoReturn, Self, TypeVar
+from typing import Literal, Self, TypeVar
 
 import trio
 from rich.console import Console
@@ -21,14 +19,11 @@ from rich.console import Console
 from ha.api import RUNNING
 from ha.api.command import new_directory, short_name, start, to_words
 from ha.api.errors import BadInputError, Error, NotAttestedError, NotHealthyError, StepFailedError
-from ha.cli import chaos, step
-from ha.cli.parser import add_fault_arguments, add_step_arguments
-from ha.cli.status import Report, render
-from ha.cli.wait import wait_healthy
-from ha.cluster.cluster_state import ClusterState
-from ha.control import errors
+from ha.control import errors, requests
 from ha.control.escaping import escape
+from ha.control.health import Report, render, wait_healthy
 from ha.control.local_clusters import local_cluster
+from ha.control.options import DURATIONS, build_fault, build_step
 from ha.control.repeat import command
 from ha.history import FaultEvent, StepEvent
 from ha.report.terminal import step_details
@@ -93,17 +88,14 @@ class Cluster:
     @property
     def kubeconfig(self) -> Path:
         """The kubeconfig of the administrator. Raises Error if there is no API server."""
-        if not isinstance(self.state, ClusterState) or self.state.kubeconfig is None:
+        if "KUBECONFIG" not in self.environment:
             raise Error(f"{self.state.topology} has no API server, and so no kubeconfig")
-        return Path(self.state.kubeconfig)
+        return Path(self.environment["KUBECONFIG"])
 
     @property
     def environment(self) -> dict[str, str]:
         """The variables with which kubectl, helm and etcdctl reach the cluster. Empty for a System."""
-        if not isinstance(self.state, ClusterState):
-            return {}
-        kubeconfig = {} if self.state.kubeconfig is None else {"KUBECONFIG": self.state.kubeconfig}
-        return kubeconfig | self.state.etcdctl_environment()
+        return self.state.environment()
 
     def status(self) -> Report:
         """Query every node, like ``ha status``."""
@@ -150,20 +142,14 @@ class Cluster:
         ``"200ms"``, or a number of seconds. Raises BadInputError, and NotAttestedError after undoing a fault without
         evidence.
         """
-        options = {name: value for name, value in locals().items() if name not in ("self", "fault", "target")}
+        options = _as_options(locals(), without=("self", "fault", "target"))
         __tracebackhide__ = True
-        for name in ("for_", "latency", "jitter", "offset"):
-            if isinstance(options[name], int | float):
-                options[name] = f"{round(options[name], 4)}s"
-        words = to_words([fault, target], options)
-        parser = _RaisingParser()
-        add_fault_arguments(parser, until="")
         try:
-            parsed = chaos.parse_fault(parser.parse_args(words), self.state.shape, self.addresses)
+            parsed = build_fault(options | {"fault": fault, "target": target}, self.state.shape, self.addresses)
         except SpecError as error:
             raise BadInputError(str(error)) from None
-        self._record("chaos", *words, "--detach")
-        event = _attested(self._call(partial(chaos.inject, self.state, parsed)))[0]
+        self._record("chaos", *to_words([fault, target], options), "--detach")
+        event = _attested(self._call(partial(requests.inject, self.state, parsed)))[0]
         return Injection(event, partial(self._undo, event.index))
 
     def step(
@@ -188,18 +174,15 @@ class Cluster:
 
         Raises BadInputError, and StepFailedError with the output if the step fails or times out.
         """
-        options = {key: value for key, value in locals().items() if key not in ("self", "name", "target")}
+        options = _as_options(locals(), without=("self", "name", "target"))
         __tracebackhide__ = True
-        if isinstance(timeout, int | float):
-            options["timeout"] = f"{round(timeout, 4)}s"
-        words, parser = to_words([name, *([] if target is None else [target])], options), _RaisingParser()
-        add_step_arguments(parser)
+        given = options | {"step": name, "target": target, "start": False if no_start else None}
         try:
-            parsed = step.parse_step(parser.parse_args(words), self.state.shape)
+            parsed = build_step(given, self.state.shape)
         except SpecError as error:
             raise BadInputError(str(error)) from None
-        self._record("step", *words)
-        event = self._call(partial(step.perform, self.state, parsed))
+        self._record("step", *to_words([name] if target is None else [name, target], options))
+        event = self._call(partial(requests.perform, self.state, parsed))
         self.state = self._local.state() or self.state
         self.addresses = self.state.addresses
         if not event.is_done:
@@ -223,7 +206,7 @@ class Cluster:
 
     def _undo(self, index: int | None) -> list[FaultEvent]:
         self._record("chaos", "--undo", *([] if index is None else [str(index)]))
-        return _attested(self._call(partial(chaos.undo, self.state, index)))
+        return _attested(self._call(partial(requests.undo, self.state, index)))
 
     def _wait_healthy(self, timeout_s: float) -> Report:
         report = self._call(partial(wait_healthy, self._local, timeout_s))
@@ -275,14 +258,8 @@ def up(
     name = name or f"{short_name(file)}-{token_hex(4)}"
     repeat, origin = command(["up", *to_words([file], options)]), Path.cwd()
     with start(["up", *to_words([file], options | {"name": name, "json": True})], cluster=name) as started:
-        try:
-            started.wait()
-            state = local_cluster(name).state()
-        except Error as error:
-            reason, has_logs = re.subn(r"\n +logs: .*", "", str(error))  # the guard deletes those
-            if not has_logs:
-                raise
-            raise type(error)(f"{reason}\n{_describe_failure(name, [repeat], origin)}") from None
+        started.wait(partial(_describe_failure, name, [repeat], origin))
+        state = local_cluster(name).state()
         if state is None:
             raise Error(f"cluster {name} has stopped\n{_describe_failure(name, [repeat], origin)}")
         cluster = Cluster(state, repeat, origin)
@@ -298,9 +275,15 @@ def up(
             RUNNING.remove(cluster)
 
 
-class _RaisingParser(argparse.ArgumentParser):
-    def error(self, message: str) -> NoReturn:
-        raise BadInputError(message)
+def _as_options(keywords: Mapping[str, object], *, without: Sequence[str]) -> dict[str, object]:
+    """Spell keyword arguments as the options of a command, so that the recorded command does the same."""
+    options: dict[str, object] = {}
+    for keyword, value in keywords.items():
+        if keyword not in without and value is not None and value is not False:
+            name = keyword.rstrip("_")
+            text = f"{round(value, 4)}s" if name in DURATIONS and isinstance(value, int | float) else str(value)
+            options[name] = value if value is True else text
+    return options
 
 
 def _attested(events: list[FaultEvent]) -> list[FaultEvent]:

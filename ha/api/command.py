@@ -7,7 +7,7 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
@@ -17,11 +17,10 @@ from typing import IO
 from ha.api.errors import BadInputError, Error
 from ha.api.guard import EXITED
 from ha.control import errors
+from ha.control.messages import PREFIXES, VARIABLE, Kind, read_message
 from ha.control.run_directory import RUNS
 
 _LOG = logging.getLogger("ha")
-_NOTE = re.compile(r"ha: (note: |open )")
-_ERROR = re.compile(r"^ha(?: \w+: error)?: ", re.MULTILINE)
 _PROGRESS = re.compile(r" *\d+\.\d s  ")
 
 
@@ -57,26 +56,31 @@ class Command:
         self._stdout = stdout
         self._stderr = stderr
 
-    def wait(self) -> bytes:
-        """Wait for the exit, and return the JSON that the command printed. Raises Error if there is none."""
-        code, lines = None, []
-        for line in (data.decode(errors="replace").rstrip() for data in self._stderr):
+    def wait(self, describe_logs: Callable[[], str] = str) -> bytes:
+        """Wait for the exit, and return the JSON that the command printed. Raises Error if there is none.
+
+        `describe_logs` replaces the paths of a cluster's logs in an error, because the guard deletes those.
+        """
+        code = None
+        lines: list[tuple[Kind | None, str]] = []
+        for line in filter(None, (data.decode(errors="replace").rstrip() for data in self._stderr)):
             if line.startswith(EXITED):
                 code = int(line.removeprefix(EXITED))
                 break
-            if _NOTE.match(line):
-                _LOG.warning("%s", line)
+            kind, text = read_message(line)
+            if kind in ("note", "prompt"):
+                _LOG.warning("%s%s", PREFIXES[kind], text)
             elif _PROGRESS.match(line):
                 _LOG.info("%s", line)
             else:
-                lines.append(line)
+                lines.append((kind, describe_logs() if kind == "logs" else text))
         self._stdout.seek(0)
         if code in errors.OF_VERDICT.values() and (output := self._stdout.read()):
             return output
-        text = "\n".join(lines).strip()
-        if code == errors.BAD_INPUT and (first := _ERROR.search(text)):
-            raise BadInputError(_ERROR.sub("", text[first.start() :]))  # without the usage
-        raise Error(_ERROR.sub("", text) or f"the process of ha ended without a result (exit code {code})")
+        if code == errors.BAD_INPUT and (problems := [text for kind, text in lines if kind]):
+            raise BadInputError("\n".join(problems).strip())
+        reason = "\n".join(text for _, text in lines).strip()
+        raise Error(reason or f"the process of ha ended without a result (exit code {code})")
 
 
 @contextmanager
@@ -90,7 +94,7 @@ def start(words: Sequence[str], *, cluster: str = "") -> Iterator[Command]:
             stdin=subprocess.DEVNULL,
             stdout=stdout,
             stderr=subprocess.PIPE,
-            env={name: value for name, value in os.environ.items() if name != "FORCE_COLOR"},
+            env={name: value for name, value in os.environ.items() if name != "FORCE_COLOR"} | {VARIABLE: "1"},
             start_new_session=True,
         ) as guard,
     ):

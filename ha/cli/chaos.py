@@ -16,23 +16,18 @@ from ha.cli.json_output import show_json
 from ha.control import errors
 from ha.control.errors import CommandError
 from ha.control.local_clusters import running_cluster
+from ha.control.messages import show_notes
+from ha.control.options import build_fault
 from ha.control.repeat import command
+from ha.control.requests import encode_fault, inject, not_accepted, send, undo
 from ha.history import FaultEvent, ProcessRestart
 from ha.report.text import evidence_summary, fault_progress
 from ha.spec import Fault, Topology, rules
-from ha.spec.durations import EXAMPLES, parse_duration
 from ha.spec.faults import INSTANT, crash_hint, is_crash
-from ha.spec.problems import Problem, Problems, SpecError
-from ha.spec.schedule import FOREVER
-from ha.spec.types import describe_type
 from ha.system.state import SystemState
-from ha.world import Address
 from ha.world.real.requirements import require_faults
 
-_PERIODS = ("for", "latency", "jitter", "offset")
-_FIGURES = ("bytes_per_s", "rate", "share")
 _EVENTS: msgspec.json.Decoder[FaultEvent | ProcessRestart] = msgspec.json.Decoder(FaultEvent | ProcessRestart)
-_RESPONSE: msgspec.json.Decoder[list[FaultEvent] | None] = msgspec.json.Decoder(list[FaultEvent] | None)
 
 
 def chaos(arguments: argparse.Namespace) -> int:
@@ -47,9 +42,9 @@ def chaos(arguments: argparse.Namespace) -> int:
     fault = parse_fault(arguments, state.shape, [node.name for node in state.nodes])
     require_faults(state.shape, [fault.fault], "chaos")
     if (lost := rules.wiped_majority(state.shape, fault)) is not None:
-        print(f"ha: note: this {lost}. Afterwards run 'ha down' and 'ha up'", file=sys.stderr)
+        show_notes(f"this {lost}. Afterwards run 'ha down' and 'ha up'")
     if is_crash(fault) and fault.for_s is not None:
-        print(f"ha: note: {crash_hint(fault)}", file=sys.stderr)
+        show_notes(crash_hint(fault))
     if not arguments.detach and not fault.is_permanent:
         return trio.run(partial(_hold, state, fault, as_json=arguments.json))
     events = trio.run(inject, state, fault)
@@ -63,107 +58,14 @@ def chaos(arguments: argparse.Namespace) -> int:
     return code
 
 
-async def inject(state: SystemState, fault: Fault) -> list[FaultEvent]:
-    """Inject a fault and leave it in force. Returns the injection and, if that is not attested, the undo.
-
-    Raises CommandError.
-    """
-    events = await _request(state, b"detach " + _encode(fault), f"a detached {fault.fault}")
-    assert events
-    return events
-
-
-async def undo(state: SystemState, index: int | None) -> list[FaultEvent]:
-    """Undo one fault, or with None all. Returns the events of the undo, even if it is over. Raises CommandError."""
-    events = await _request(state, b"undo " + msgspec.json.encode(index), "the undo")
-    if events is None:
-        raise CommandError(f"--undo: cluster {state.name} has no fault {index}", errors.BAD_INPUT)
-    return events
-
-
 def parse_fault(arguments: argparse.Namespace, topology: Topology, nodes: Collection[str] = ()) -> Fault:
-    """The fault that the arguments describe. `nodes` has those that steps have added. Raises SpecError."""
-    given = {name: value for name, value in vars(arguments).items() if value is not None}
-    target = {"select": given["target"]} | {name: given[name] for name in ("take", "component") if name in given}
-    fields: dict[str, object] = {"fault": given["fault"], "at": 0.0, "target": target}
-    if "source" in given:
-        fields["from"] = {"select": given["source"]}
-    if given.get("for") == FOREVER:
-        del given["for"]
-        fields["is_permanent"] = True
-    for name in ("direction", *_PERIODS, *_FIGURES):
-        if name in given:
-            fields[name] = _value(name, given[name])
-    try:
-        fault = msgspec.convert(fields, Fault)
-    except msgspec.ValidationError as error:
-        message, _, path = str(error).partition(" - at `$.")
-        field = path.rstrip("`") or "fault"
-        if field in (*_PERIODS, *_FIGURES):
-            declared = next(one.type for one in msgspec.structs.fields(Fault) if one.encode_name == field)
-            allowed = describe_type(msgspec.inspect.type_info(declared))
-            raise SpecError([_problem(field, f"found {given[field]!r}", allowed)]) from error
-        raise SpecError([_problem(field, message)]) from error
-    problems = Problems("chaos")
-    rules.manual_fault(topology, fault, problems.report, nodes)
-    problems.raise_any()
-    return fault
-
-
-def _value(name: str, text: str) -> object:
-    try:
-        if name in _PERIODS:
-            return parse_duration(text)
-        return float(text) if name in _FIGURES else text
-    except ValueError as error:
-        allowed = f"a duration such as {EXAMPLES}" if name in _PERIODS else "a number"
-        allowed += f", or {FOREVER}" if name == "for" else ""
-        raise SpecError([_problem(name, f"found {text!r}", allowed)]) from error
-
-
-def _problem(field: str, message: str, allowed: str = "") -> Problem:
-    return Problem(file="chaos", field=field, message=message, allowed=allowed)
-
-
-def _encode(fault: Fault) -> bytes:
-    """A cluster of an earlier release rejects the fields that were added since, even without a value."""
-    fields = msgspec.to_builtins(fault).items()
-    return msgspec.json.encode({name: value for name, value in fields if value is not None and value is not False})
-
-
-async def send(state: SystemState, request: bytes) -> trio.SocketStream:
-    """Send a request to the keeper: see `ha.experiment.manual_faults`. Returns the stream of its response."""
-    address = Address.parse(state.chaos)
-    try:
-        stream = await trio.open_tcp_stream(address.ip, address.port)
-    except OSError as error:
-        raise CommandError(
-            f"the background process of the cluster does not respond: {error}", errors.INCONCLUSIVE
-        ) from error
-    await stream.send_all(f"{state.token} ".encode() + request + b"\n")
-    return stream
-
-
-async def _request(state: SystemState, request: bytes, what: str) -> list[FaultEvent] | None:
-    try:
-        async with await send(state, request) as stream:
-            response = b"".join([data async for data in stream])
-    except trio.BrokenResourceError as error:
-        raise CommandError(f"cluster {state.name} stopped during {what}", errors.INCONCLUSIVE) from error
-    if not response.endswith(b"\n"):
-        raise not_accepted(what)
-    return _RESPONSE.decode(response)
-
-
-def not_accepted(what: str) -> CommandError:
-    message = f"the cluster did not accept {what}. If an older version started it, run 'ha down' and 'ha up'"
-    return CommandError(message, errors.INCONCLUSIVE)
+    return build_fault(vars(arguments) | {"from": arguments.source}, topology, nodes)
 
 
 async def _hold(state: SystemState, fault: Fault, *, as_json: bool) -> int:
     """Inject a fault and print its events until it is undone. Ctrl-C undoes it."""
     events: list[FaultEvent] = []
-    async with await send(state, _encode(fault)) as stream, trio.open_nursery() as nursery:
+    async with await send(state, encode_fault(fault)) as stream, trio.open_nursery() as nursery:
         nursery.start_soon(_undo_on_interrupt, stream)
         buffer = b""
         async for data in stream:

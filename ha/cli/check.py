@@ -23,6 +23,7 @@ from ha.cli.history_files import read_events, read_history, read_promises, whole
 from ha.cli.json_output import show_json
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_notes
 from ha.history import Event
 from ha.history.columns import OUTCOMES
 from ha.history.formats import FORMATS, History
@@ -278,7 +279,7 @@ def _with_picture(one: CheckedHistory, target: Path | None, *, is_requested: boo
     except OSError as error:
         if is_requested:
             raise CommandError(f"{target}: cannot be written: {error.strerror}", errors.BAD_INPUT) from error
-        print(f"ha: note: no picture, because {target} cannot be written: {error.strerror}", file=sys.stderr)
+        show_notes(f"no picture, because {target} cannot be written: {error.strerror}")
         return one
     return structs.replace(one, picture=str(target))
 

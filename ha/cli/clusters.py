@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import argparse
-import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -18,7 +17,6 @@ from ha.cli.console import progress_console
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.json_output import show_json
 from ha.cli.topology_options import topology_options
-from ha.cluster.cluster_state import ClusterState
 from ha.control import errors
 from ha.control.errors import CommandError
 from ha.control.local_clusters import (
@@ -35,6 +33,7 @@ from ha.control.local_clusters import (
     local_clusters,
 )
 from ha.control.repeat import command
+from ha.control.systems import CONTROLS
 from ha.report.progress import StepProgress
 from ha.report.text import plural
 from ha.spec import Topology
@@ -72,23 +71,9 @@ def up(arguments: argparse.Namespace) -> int:
         return errors.OK
     print(f"cluster {name} is ready: {plural(len(state.nodes), 'node')}, {monotonic() - begun_s:.1f} s")
     print(f"  {state.page}")
-    print(*(f"  {line}" for line in _access(state)), sep="\n")
+    print(*(f"  {line}" for line in state.access()), sep="\n")
     print(f"  {command(['status', name])}\n  {command(['down', name])}")
     return errors.OK
-
-
-def _access(state: SystemState) -> Iterator[str]:
-    """Describe how to reach a system."""
-    if not isinstance(state, ClusterState):
-        width = max(map(len, state.addresses))
-        yield from (f"{node:{width}}  {address}" for node, address in state.addresses.items())
-        return
-    if state.kubeconfig is not None and ":" in state.kubeconfig:  # KUBECONFIG is a list
-        yield f"kubectl --kubeconfig {shlex.quote(state.kubeconfig)} get nodes"
-    elif state.kubeconfig is not None:
-        yield from (f"export KUBECONFIG={shlex.quote(state.kubeconfig)}", "kubectl get nodes")
-    yield from (f"export {variable}={shlex.quote(value)}" for variable, value in state.etcdctl_environment().items())
-    yield "etcdctl endpoint status -w table"
 
 
 def _start(cluster: LocalCluster, topology: Topology) -> SystemState:
@@ -100,7 +85,7 @@ def _start(cluster: LocalCluster, topology: Topology) -> SystemState:
     except OSError as error:
         raise CommandError(f"{root}: cannot store a cluster: {error.strerror}", errors.BAD_INPUT) from error
     keeper = KeeperArguments(name=cluster.name, topology=topology)
-    limit_s = _UP_LIMIT_S + (topology.system.ready_within_s if topology.system else 0.0)
+    limit_s = _UP_LIMIT_S + CONTROLS[topology.system_name].extra_start_s(topology)
     with first:
         try:
             pid, started = daemon.spawn("ha.cli.keeper", [keeper.encode()], first)
@@ -116,8 +101,7 @@ def _start(cluster: LocalCluster, topology: Topology) -> SystemState:
     reason, code = _failure(output)
     if cluster.keeper() is not None:
         raise CommandError(reason, errors.BAD_INPUT)
-    message = f"cluster {cluster.name} did not start: {reason}\n    logs: {cluster.directory}, {cluster.log}"
-    raise CommandError(message, code)
+    raise CommandError(f"cluster {cluster.name} did not start: {reason}", code, f"{cluster.directory}, {cluster.log}")
 
 
 def _failure(output: Sequence[str]) -> tuple[str, int]:

@@ -42,7 +42,8 @@ def compare(arguments: argparse.Namespace) -> int:
         spec = with_programs(spec)
     target = create_run_directory(arguments.out, f"compare-{'-'.join(shape.name for shape in spec.shapes)}"[:63])
     copy_inputs(target, [resolve(name) for name in (*([] if spec.of_systems else [_BENCHMARK]), *arguments.topologies)])
-    return run_comparison(spec, arguments, target, command(["compare", *_repeating_arguments(arguments)]))
+    words = topology_words(arguments, "quick", "rounds", "world")
+    return run_comparison(spec, arguments, target, command(["compare", *arguments.topologies, *words]))
 
 
 def _with_options(arguments: argparse.Namespace) -> Comparison:
@@ -125,9 +126,3 @@ def _write_scenarios(spec: Comparison, target: Path) -> None:
                 file = target / comparison.scenario_file(topology.name, scenario.experiment.name)
                 file.parent.mkdir(parents=True, exist_ok=True)
                 file.write_text(dump(scenario, comment=f"{failure.title}. Repeat it with: ha run FILE"), "utf-8")
-
-
-def _repeating_arguments(arguments: argparse.Namespace) -> list[str]:
-    options = {"--rounds": arguments.rounds, "--world": arguments.world}
-    given = [word for option, value in options.items() if value is not None for word in (option, str(value))]
-    return [*arguments.topologies, *(["--quick"] if arguments.quick else []), *given, *topology_words(arguments)]

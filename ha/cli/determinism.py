@@ -14,6 +14,7 @@ import msgspec
 
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_notes
 from ha.experiment.simulation import TraceRecord
 from ha.history.result import Result
 from ha.world.sim import first_difference
@@ -40,7 +41,7 @@ def check_determinism(arguments: Sequence[str], directory: Path) -> None:
         message = f"two runs with the same seed differ: {difference}\n    compare {directory} and {second}"
         raise CommandError(message, errors.INCONCLUSIVE)
     shutil.rmtree(second)
-    print("ha: note: a second run in another process was identical", file=sys.stderr)
+    show_notes("a second run in another process was identical")
 
 
 def _difference(one: Path, other: Path) -> str | None:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from functools import partial
 from multiprocessing import cpu_count
 from pathlib import Path
+from pkgutil import resolve_name
 from secrets import randbelow
 from tempfile import TemporaryFile
 
@@ -15,10 +15,13 @@ import msgspec
 from ha.cli.console import progress_console
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.json_output import show_json
+from ha.cli.systems import COMMANDS
 from ha.concurrency import background
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_notes
 from ha.control.repeat import command
+from ha.control.run_directory import repro_file
 from ha.fuzz.dask import ClusterError, cluster
 from ha.fuzz.search import Failure, Limits, Tally, search
 from ha.fuzz.tasks import CYCLE, Space
@@ -63,13 +66,16 @@ def fuzz(arguments: argparse.Namespace) -> int:
         budget_s=_BUDGET_S if arguments.budget is None and arguments.seeds is None else arguments.budget,
         keep_going=arguments.keep_going,
     )
-    _check_writable(arguments.out or Path(f"repro-{limits.first_seed}.yaml"))
+    _check_writable(repro_file(arguments.out, limits.first_seed))
     document = load_document(resolve(arguments.topology, kinds=["topology"]))
     given = document.spec.topology if isinstance(document.spec, Scenario) else document.spec
-    if isinstance(given, Topology) and given.system is not None:
-        from ha.cli.fuzz_system import fuzz_system  # noqa: PLC0415  (slow to import)
+    topology = given if isinstance(given, Topology) else load_topology(arguments.topology)
+    code: int = resolve_name(COMMANDS[topology.system_name].fuzz)(arguments, limits, document)
+    return code
 
-        return fuzz_system(arguments, limits)
+
+def fuzz_cluster(arguments: argparse.Namespace, limits: Limits, document: Document) -> int:
+    """Search in simulations of a Kubernetes cluster."""
     topology = load_topology(arguments.topology, engine=arguments.engine, world="sim")
     behaviour = arguments.behaviour or (topology.behaviour if _names_behaviour(document) else None)
     space = Space(
@@ -131,10 +137,7 @@ async def _search(space: Space, limits: Limits, tally: Tally, arguments: argpars
 
 
 def _write(out: Path | None, number: int, failure: Failure, text: str) -> Path:
-    """Write a repro file: the first one to `out`, later ones next to it with their seed in the name."""
-    path = out or Path(f"repro-{failure.seed}.yaml")
-    if out is not None and number:
-        path = out.with_stem(f"{out.stem}-{failure.seed}")
+    path = repro_file(out, failure.seed, is_first=not number)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(text, encoding="utf-8")
     return path
@@ -152,7 +155,7 @@ async def _with_replay(workers: Workers, failure: Failure) -> Failure:
     try:
         page, until_s = await workers.call(replay.simulate, scenario, repeat, stop, steps_section(failure.steps))
     except WorkerLostError as error:
-        print(f"ha: note: {path} was not written: {error}", file=sys.stderr)
+        show_notes(f"{path} was not written: {error}")
         return failure
     path.write_text(page, encoding="utf-8")
     return msgspec.structs.replace(failure, replay=str(path), until_s=until_s)

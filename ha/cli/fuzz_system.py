@@ -14,18 +14,20 @@ import msgspec
 
 from ha.chaos.injector import describe
 from ha.cli.json_output import show_json
-from ha.cli.parser import parser
 from ha.cli.run_once import run_once
+from ha.cli.run_options import RunOptions
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_notes
 from ha.control.repeat import command
-from ha.control.run_directory import create_run_directory
+from ha.control.run_directory import create_run_directory, repro_file
 from ha.fuzz.search import Limits
 from ha.fuzz.system_search import Outcome, SystemFailure, SystemSearch
 from ha.history.result import Result
 from ha.report.directory import REPORT
 from ha.report.text import plural
 from ha.spec import Scenario
+from ha.spec.document import Document
 from ha.spec.load import load_scenario
 from ha.spec.problems import Problem, SpecError
 from ha.spec.rules import advice
@@ -63,7 +65,7 @@ class _Runs:
         draft = self._directory / file.name
         draft.write_text(dump(scenario), encoding="utf-8")
         try:
-            done = run_once(scenario, [draft], scenario.seed, parser().parse_args(["run", str(file)]), directory)
+            done = run_once(scenario, [draft], scenario.seed, RunOptions(file=str(file)), directory)
             outcome = _outcome_of(done.result, directory, {note for one in self.noted for note in one.notes})
         except CommandError as error:
             if error.code != errors.INCONCLUSIVE:
@@ -72,8 +74,7 @@ class _Runs:
         finally:
             draft.unlink()
         print(f"ha: {outcome.verdict}" + ("" if outcome.verdict == "pass" else f": {outcome.reason}"), file=sys.stderr)
-        for note in outcome.notes:
-            print(f"ha: note: {note}", file=sys.stderr)
+        show_notes(*outcome.notes)
         if outcome.verdict == "pass" and outcome.notes:
             self.noted.append(outcome)
             if self.noted[_NOTED_MAX:]:
@@ -86,15 +87,9 @@ class _Runs:
             self.inconclusive = outcome
         return outcome
 
-    def _repro(self, seed: int) -> Path:
-        """Return the file of a seed. The first one is `out`, and later ones have their seed in the name."""
-        if self._out is None:
-            return Path(f"repro-{seed}.yaml").absolute()
-        is_first = next(iter(self.repros), seed) == seed
-        return (self._out if is_first else self._out.with_stem(f"{self._out.stem}-{seed}")).absolute()
-
     def save(self, failure: SystemFailure) -> None:
-        path = self.repros[failure.seed] = self._repro(failure.seed)
+        new = repro_file(self._out, failure.seed, is_first=not self.repros)
+        path = self.repros.setdefault(failure.seed, new.absolute())
         found = f"Found by ha fuzz, seed {failure.seed}: {failure.outcome.reason}"
         comment = [*textwrap.wrap(found, 110), _rate(failure), f"Repeat: {command(['run', str(path)])}"]
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -113,14 +108,13 @@ def _outcome_of(result: Result, directory: Path, usual: Collection[str] = ()) ->
     return Outcome(verdict=verdict, kinds=result.convicted_by, reason=reason, directory=str(directory), notes=notes)
 
 
-def fuzz_system(arguments: argparse.Namespace, limits: Limits) -> int:
+def fuzz_system(arguments: argparse.Namespace, limits: Limits, _document: Document | None = None) -> int:
     _refuse_options(arguments)
     base = load_scenario(arguments.topology).scenario
     require_runnable(base.topology, arguments.topology)
     if (refusal := seccomp.probe()) is not None:
-        print(f"ha: note: slow-disk has no effect on this machine: {refusal}", file=sys.stderr)
-    for note in advice(base):
-        print(f"ha: note: {note}", file=sys.stderr)
+        show_notes(f"slow-disk has no effect on this machine: {refusal}")
+    show_notes(*advice(base))
     budget_s = BUDGET_S if arguments.budget is None and arguments.seeds is None else arguments.budget
     limits = msgspec.structs.replace(limits, budget_s=budget_s, shrink_s=budget_s or float("inf"))
     directory = create_run_directory(None, f"fuzz-{base.topology.name}-{limits.first_seed}")

@@ -15,6 +15,7 @@ import msgspec
 
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.control.local_clusters import CANNOT_START, LOCKED, NOT_READY, KeeperArguments, LocalCluster, local_cluster
+from ha.control.systems import CONTROLS
 from ha.experiment import worlds
 from ha.experiment.keep import Describe, ServePage, serve_system
 from ha.spec import Topology
@@ -50,7 +51,7 @@ def _load_page() -> ServePage:
 
 
 def _keep(topology: Topology, cluster: LocalCluster) -> int:
-    describe: Describe = resolve_name(f"ha.{'cluster' if topology.system is None else 'custom'}.keep:describe")
+    describe: Describe = resolve_name(CONTROLS[topology.system_name].describe)
     zygote = ZygoteProcess.fork(cluster.directory)  # it inherits the components that are imported by now
     system = system_of(topology)  # after the fork: its checkers may import numpy
     work = partial(

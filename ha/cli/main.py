@@ -18,6 +18,7 @@ from pkgutil import resolve_name
 from ha.cli.parser import parser
 from ha.control import errors
 from ha.control.escaping import escape, escaping_streams
+from ha.control.messages import AS_DATA, VARIABLE, show_message, show_notes
 from ha.spec.problems import NOTES, SpecError
 
 _COMMANDS = {
@@ -53,12 +54,13 @@ _MACHINE_ERRORS = frozenset(
 
 class _NotePrinter(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
-        print(f"ha: note: {record.getMessage()}", file=sys.stderr)
+        show_notes(record.getMessage())
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command. Returns the exit code."""
     _replace_closed_streams()
+    AS_DATA.set(bool(environ.pop(VARIABLE, "")))  # a step may run another ha, which must not inherit it
     commands = parser()
     if "_ARGCOMPLETE" in environ:
         resolve_name("ha.cli.completion:complete")(commands)
@@ -81,13 +83,15 @@ def _run(arguments: argparse.Namespace) -> int:
         sys.stdout.flush()  # here, where a failure can still be reported
     except SpecError as error:
         for problem in error.problems:
-            print(f"ha: {problem}", file=sys.stderr)
+            show_message("error", str(problem))
         return errors.BAD_INPUT
     except errors.CommandError as error:
-        print(f"ha: {error}", file=sys.stderr)
+        show_message("error", str(error))
+        if error.logs:
+            show_message("logs", error.logs)
         return error.code
     except KeyboardInterrupt:
-        print("ha: interrupted", file=sys.stderr)
+        show_message("error", "interrupted")
         return errors.INTERRUPTED
     except Exception as error:  # noqa: BLE001  (exit code 1 means "failed", which a crash of ha is not)
         return _report_crash(error)
@@ -98,7 +102,7 @@ def _report_crash(error: Exception) -> int:
     from ha.world.real.namespaces.refusals import NamespacesRefusedError  # noqa: PLC0415  (imports trio)
 
     if isinstance(error, NamespacesRefusedError):
-        print(f"ha: the cluster needs a network namespace per node, and {error}", file=sys.stderr)
+        show_message("error", f"the cluster needs a network namespace per node, and {error}")
         return errors.BAD_INPUT
     found = _machine_errors(error)
     if any(isinstance(one, BrokenPipeError) for one in found) and _is_reader_gone():
@@ -106,10 +110,10 @@ def _report_crash(error: Exception) -> int:
     for one in found:
         if not isinstance(one, BrokenPipeError):
             where = f"{one.filename}: " if one.filename is not None else ""
-            print(f"ha: {where}{one.strerror}", file=sys.stderr)
+            show_message("error", f"{where}{one.strerror}")
             return errors.INCONCLUSIVE
     traceback.print_exception(error)
-    print("ha: this is a bug in ha, not a verdict; please report it with the output above", file=sys.stderr)
+    show_message("error", "this is a bug in ha, not a verdict; please report it with the output above")
     return errors.INCONCLUSIVE
 
 

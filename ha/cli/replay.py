@@ -33,6 +33,7 @@ from ha.cli.replay_raft import raft_logs
 from ha.cluster.system import KUBERNETES
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_notes
 from ha.experiment.simulation import HungError, run_scenario
 from ha.experiment.steering import Steering
 from ha.live.observations import Observations
@@ -69,11 +70,10 @@ def replay(arguments: argparse.Namespace) -> int:
     loaded = load_scenario(arguments.file, arguments.chaos)
     spec = override(loaded.scenario, world="sim", seed=arguments.seed)
     check_overridden(spec, loaded)
-    for line in scaling_note(spec, loaded):
-        print(f"ha: note: {line}", file=sys.stderr)
+    show_notes(*scaling_note(spec, loaded))
     seed = spec.seed if spec.seed is not None else randbelow(2**31)
     if spec.seed is None:
-        print(f"ha: note: --seed {seed} repeats this run", file=sys.stderr)
+        show_notes(f"--seed {seed} repeats this run")
     session = _Session(spec, arguments.until)
     try:
         return _simulate(spec, seed, session)
@@ -93,7 +93,7 @@ def _simulate(spec: Scenario, seed: int, session: _Session) -> int:
         return errors.OK if session.is_over else errors.INTERRUPTED
     if not session.has_stopped:
         end = format_duration(round(run.result.duration_s, 3))
-        print(f"ha: note: the run ended after {end}, before {format_duration(session.until_s)}", file=sys.stderr)
+        show_notes(f"the run ended after {end}, before {format_duration(session.until_s)}")
     failed = [Text(f"✗ {one.expectation}: {one.measured}") for one in checks(run.result) if one.held is False]
     show(Group(*filter(None, [*failed, violations(run.result), verdict(run)])))
     return errors.OF_VERDICT[run.result.verdict]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import errno
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -18,6 +17,7 @@ from ha.compare.report import comparison
 from ha.compare.report import page as comparison_page
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_notes
 from ha.control.run_directory import RUNS
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
@@ -98,7 +98,7 @@ def _unless_read_only(directory: Path) -> Iterator[None]:
     except OSError as error:
         if error.errno not in (errno.EACCES, errno.EPERM, errno.EROFS):
             raise
-        print(f"ha: note: the reports in {directory} were not written again: {error.strerror}", file=sys.stderr)
+        show_notes(f"the reports in {directory} were not written again: {error.strerror}")
 
 
 def _newest() -> Path:

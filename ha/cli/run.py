@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
@@ -15,9 +14,11 @@ from rich.text import Text
 from ha.cli.console import show, show_summary
 from ha.cli.json_output import show_json
 from ha.cli.notes import digest_note, rate_note, scaling_note
-from ha.cli.topology_options import topology_options
+from ha.cli.run_options import RunOptions
+from ha.cli.topology_options import topology_options, topology_words
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_notes
 from ha.control.run_directory import create_run_directory
 from ha.history.result import Run, Verdict
 from ha.report.finding import finding
@@ -37,16 +38,14 @@ def run(arguments: argparse.Namespace) -> int:
     first_seed = spec.seed if spec.seed is not None else randbelow(2**31)
     if spec.world == "real" and not arguments.cluster:  # workers find their own programs
         spec = _on_this_machine(spec, first_seed, arguments)
-    for line in [*scaling_note(spec, loaded), *rate_note(spec, loaded), *advice(spec)]:
-        print(f"ha: note: {line}", file=sys.stderr)
+    show_notes(*scaling_note(spec, loaded), *rate_note(spec, loaded), *advice(spec))
     if arguments.repeat > 1 or arguments.cluster:
         return _run_repeatedly(spec, loaded.files, range(first_seed, first_seed + arguments.repeat), arguments)
     from ha.cli.run_once import run_once  # noqa: PLC0415  (slow to import; bad input is reported first)
 
-    done = run_once(spec, loaded.files, first_seed, arguments, arguments.out)
+    done = run_once(spec, loaded.files, first_seed, _run_options(arguments), arguments.out)
     if spec == loaded.scenario and arguments.chaos is None:
-        for line in digest_note(loaded.given.path, done.result):
-            print(f"ha: note: {line}", file=sys.stderr)
+        show_notes(*digest_note(loaded.given.path, done.result))
     if arguments.json:
         show_json(done.result)
     else:
@@ -66,6 +65,11 @@ def _with_options(loaded: LoadedScenario, arguments: argparse.Namespace) -> Scen
     return spec
 
 
+def _run_options(arguments: argparse.Namespace) -> RunOptions:
+    given = {name: value for name in RunOptions.__struct_fields__ if (value := getattr(arguments, name, None))}
+    return RunOptions(**given, overrides=topology_words(arguments, "world", "max_rate"))
+
+
 def _on_this_machine(spec: Scenario, seed: int, arguments: argparse.Namespace) -> Scenario:
     """Return the scenario with the paths of its programs. If this machine cannot run it, ``--out`` gets the reason."""
     try:
@@ -76,7 +80,7 @@ def _on_this_machine(spec: Scenario, seed: int, arguments: argparse.Namespace) -
             from ha.cli.run_once import write_aborted  # noqa: PLC0415  (slow to import)
 
             out = arguments.out / str(seed) if arguments.repeat > 1 else arguments.out
-            write_aborted(spec, seed, arguments, create_run_directory(out, spec.name), error)
+            write_aborted(spec, seed, _run_options(arguments), create_run_directory(out, spec.name), error)
         raise
 
 
@@ -98,7 +102,7 @@ def _run_repeatedly(spec: Scenario, files: Sequence[Path], seeds: range, argumen
         elif arguments.verbose:
             show_summary(done, verbose=True)
 
-    run_each(spec, files, seeds, arguments, finish)
+    run_each(spec, files, seeds, _run_options(arguments), finish)
     verdicts = Counter(verdict for verdict, _ in rows.values())
     table = plain_table("", "seed", "finding")
     for seed, (verdict, words) in sorted(rows.items()):

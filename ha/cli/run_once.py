@@ -5,7 +5,6 @@ Importing this module takes a third of a second, because it imports every compon
 
 from __future__ import annotations
 
-import argparse
 import errno
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -17,10 +16,11 @@ import msgspec
 from ha.cli.console import progress_console
 from ha.cli.determinism import check_determinism
 from ha.cli.interrupts import InterruptedByUserError, is_interrupt, run_interruptible
-from ha.cli.topology_options import topology_words
+from ha.cli.run_options import RunOptions
 from ha.concurrency import background
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_message, show_notes
 from ha.control.repeat import command
 from ha.control.run_directory import copy_inputs, create_run_directory, run_directory, warn_if_large
 from ha.experiment import processes
@@ -42,57 +42,57 @@ from ha.world.real.zygote.process import LeftoverError
 from ha.world.sim import EscapeError
 
 
-def run_once(spec: Scenario, files: Sequence[Path], seed: int, arguments: argparse.Namespace, out: Path | None) -> Run:
+def run_once(spec: Scenario, files: Sequence[Path], seed: int, options: RunOptions, out: Path | None) -> Run:
     """Run a scenario with one seed and write its run directory."""
     directory = create_run_directory(out, f"{spec.name}-{seed}")
-    words = _repeating_arguments(arguments, seed, is_absolute=spec.topology.system is not None)
+    words = options.words(spec, seed)
     try:
         copy_inputs(directory, files)
-        done = _run(spec, seed, directory, command(["run", *words]), is_watched=arguments.watch)
-        _finish(done, directory, words, arguments)
+        done = _run(spec, seed, directory, command(["run", *words]), is_watched=options.watch)
+        _finish(done, directory, words, options)
     except Exception as error:
         if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
             error.filename = error.filename or str(directory)  # a write names no file
         is_interrupted = isinstance(error, CommandError) and error.code == errors.INTERRUPTED
         if not is_interrupted and not isinstance(error, BrokenPipeError):  # then the caller has gone
-            write_aborted(spec, seed, arguments, directory, error)
+            write_aborted(spec, seed, options, directory, error)
         raise
     return done
 
 
-def write_aborted(spec: Scenario, seed: int, arguments: argparse.Namespace, directory: Path, error: Exception) -> None:
+def write_aborted(spec: Scenario, seed: int, options: RunOptions, directory: Path, error: Exception) -> None:
     """Write the result of a run that an error has ended, unless it has one."""
-    repeat = command(["run", *_repeating_arguments(arguments, seed, is_absolute=spec.topology.system is not None)])
+    repeat = command(["run", *options.words(spec, seed)])
     result = aborted_result(spec, str(error) or repr(error), seed=seed, directory=directory, repeat=repeat)
     try:
         if not (directory / RESULT).exists():
             write(Run(result=result, operations=[], events=[]), directory)
             warn_if_large(directory)
     except OSError as other:
-        print(f"ha: note: cannot write {directory / RESULT}: {other.strerror}", file=sys.stderr)
+        show_notes(f"cannot write {directory / RESULT}: {other.strerror}")
 
 
 def run_each(
     spec: Scenario,
     files: Sequence[Path],
     seeds: range,
-    arguments: argparse.Namespace,
+    options: RunOptions,
     finished: Callable[[int, Run | CommandError], None],
 ) -> None:
     """Run a scenario once per seed, here or on a Dask cluster. `finished` gets each run, or why there is none."""
-    outs = [arguments.out / str(seed) if arguments.out else None for seed in seeds]
+    outs = [options.out / str(seed) if options.out else None for seed in seeds]
 
     def start(i: int) -> None:
         print(f"ha: run {i + 1} of {len(seeds)}, seed {seeds[i]}", file=sys.stderr)
 
-    if arguments.cluster:
-        _distribute(spec, files, dict(zip(seeds, outs, strict=True)), arguments, start, finished)
+    if options.cluster:
+        _distribute(spec, files, dict(zip(seeds, outs, strict=True)), options, start, finished)
         return
     for i, seed in enumerate(seeds):
         start(i)
         done: Run | CommandError
         try:
-            done = run_once(spec, files, seed, arguments, outs[i])
+            done = run_once(spec, files, seed, options, outs[i])
         except CommandError as error:
             done = error
         finished(seed, done)
@@ -102,7 +102,7 @@ def _distribute(
     spec: Scenario,
     files: Sequence[Path],
     outs: Mapping[int, Path | None],
-    arguments: argparse.Namespace,
+    options: RunOptions,
     start: Callable[[int], None],
     finished: Callable[[int, Run | CommandError], None],
 ) -> None:
@@ -110,8 +110,9 @@ def _distribute(
     from ha.fuzz.dask import ClusterError  # noqa: PLC0415
     from ha.fuzz.workers import WorkerLostError  # noqa: PLC0415
 
-    seeds, is_system, is_real = list(outs), spec.topology.system is not None, spec.world == "real"
-    words = [_repeating_arguments(arguments, seed, is_absolute=is_system) for seed in seeds]
+    seeds = list(outs)
+    is_real = spec.world == "real"
+    words = [options.words(spec, seed) for seed in seeds]
     directories = [run_directory(out, f"{spec.name}-{seed}") for seed, out in outs.items()]
     jobs = [
         remote.Job(f"seed {seed}", _run_on_worker, (spec, seed, command(["run", *own]), directory), directory, is_real)
@@ -128,15 +129,15 @@ def _distribute(
         elif isinstance(done, Run):
             done = remote.relocated(done, directories[i])
             try:
-                _finish(done, directories[i], words[i], arguments)
+                _finish(done, directories[i], words[i], options)
             except CommandError as error:
                 done = error
         if isinstance(done, CommandError):
-            write_aborted(spec, seeds[i], arguments, directories[i], done)
+            write_aborted(spec, seeds[i], options, directories[i], done)
         finished(seeds[i], done)
 
     try:
-        run_interruptible(partial(remote.distribute, arguments.cluster, jobs, prepare, finish))
+        run_interruptible(partial(remote.distribute, options.cluster, jobs, prepare, finish))
     except ClusterError as error:
         raise CommandError(str(error), errors.BAD_INPUT) from error
     except remote.NoWorkersError as error:
@@ -163,9 +164,9 @@ def _run(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_watched:
     return _run_real(spec, seed, directory, repeat, is_watched=is_watched)
 
 
-def _finish(done: Run, directory: Path, words: Sequence[str], arguments: argparse.Namespace) -> None:
+def _finish(done: Run, directory: Path, words: Sequence[str], options: RunOptions) -> None:
     write(done, directory, replay=replay.render(done))
-    if arguments.check_determinism:
+    if options.check_determinism:
         check_determinism(words, directory)
     warn_if_large(directory)
 
@@ -194,7 +195,7 @@ def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_wat
 
 
 def _show_address(address: str) -> None:
-    print(f"ha: open {address} to start the run", file=sys.stderr)
+    show_message("prompt", f"open {address} to start the run")
 
 
 def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> Run:
@@ -216,14 +217,3 @@ def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> R
             raise
         raise CommandError(f"interrupted; recorded so far: {directory}", errors.INTERRUPTED) from error
     return done
-
-
-def _repeating_arguments(arguments: argparse.Namespace, seed: int, *, is_absolute: bool = False) -> list[str]:
-    """The arguments of ``ha run`` that repeat a run. `is_absolute`: they work from any directory."""
-    file, chaos = (
-        str(Path(name).absolute()) if is_absolute and name and Path(name).is_file() else name
-        for name in (arguments.file, arguments.chaos)
-    )
-    options = {"--chaos": chaos, "--world": arguments.world, "--max-rate": arguments.max_rate}
-    given = [word for option, value in options.items() if value is not None for word in (option, str(value))]
-    return [file, *given, *topology_words(arguments), "--seed", str(seed)]

@@ -10,7 +10,9 @@ import tty
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from datetime import datetime
+from pkgutil import resolve_name
 from textwrap import wrap
+from typing import cast
 
 import msgspec
 import trio
@@ -19,14 +21,15 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from ha.cli import status
 from ha.cli.console import result_console, show
 from ha.cli.interrupts import InterruptedByUserError, run_interruptible
-from ha.cli.status import Members, lost_quorum
+from ha.cli.systems import COMMANDS
 from ha.cluster.cluster_state import ClusterState
 from ha.concurrency import background
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.health import query, render
+from ha.control.kubernetes import Members, lost_quorum, query_members
 from ha.control.local_clusters import DamagedError, local_cluster, running_cluster
 from ha.http import Client, HttpError
 from ha.live.snapshot import Health, NodeState, Snapshot
@@ -52,7 +55,8 @@ _ENTRY_STYLES = {"fault": "red", "undo": "bold", "step": "bold", "good": "", "ba
 
 def top(arguments: argparse.Namespace) -> int:
     state = running_cluster(arguments.name)
-    observed = _Observed(state) if state.page else _Queried(state)
+    observer: type[Observed] = resolve_name(COMMANDS[state.shape.system_name].top)
+    observed = observer(state) if state.page else _Queried(state)
     if arguments.once or not (sys.stdout.isatty() and sys.stdin.isatty()):
         try:
             show(run_interruptible(observed.observe_once), wrap=False)
@@ -71,7 +75,7 @@ class _Queried:
         self._state = state
 
     async def observe_once(self) -> RenderableType:
-        return status.render(await status.query(self._state))
+        return render(await query(self._state))
 
     async def refresh(self) -> None:
         """Show the cluster until the user presses q."""
@@ -81,20 +85,15 @@ class _Queried:
                 await trio.sleep(_RATE_PERIOD_S)
 
 
-class _Observed:
-    """The latest state of a cluster, and the number of requests to its API servers."""
+class Observed:
+    """The latest state of a system, from its live view."""
 
     def __init__(self, state: SystemState) -> None:
         self._state = state
-        self._net = LoopbackNetwork("127.0.0.1", tls=state.tls if isinstance(state, ClusterState) else None)
         self._latest: Snapshot | None = None
         self._received_s = 0.0
         self._changed = trio.Event()
-        self._requests: dict[str, tuple[float, float]] = {}
-        """By node: when they were counted last, and their number."""
         self._rates: dict[str, float] = {}
-        self._members: Members = {}
-        self._learners: Collection[str] = ()
 
     async def observe_once(self) -> RenderableType:
         """Observe until the state and the request rates are known."""
@@ -108,11 +107,8 @@ class _Observed:
         return self.render(_LINES)
 
     def _is_complete(self, latest: Snapshot) -> bool:
-        """Whether waiting would add nothing. Without a quorum the clients of the live view never start."""
-        is_observed = any(node.etcd for node in latest.nodes)
-        return latest.health.state != "waiting" or (
-            is_observed and lost_quorum(self._members, self._learners) is not None
-        )
+        """Whether waiting would add nothing."""
+        return latest.health.state != "waiting"
 
     async def refresh(self) -> None:
         """Show the cluster until the user presses q."""
@@ -121,11 +117,9 @@ class _Observed:
                 screen.update(self.render(screen.console.height), refresh=True)
                 await trio.sleep(_REFRESH_S)
 
-    # --- what is observed
-
     async def _receive(self) -> None:
         """Receive each new state. Raises CommandError when the cluster stops."""
-        client = Client(self._net, Address.parse(self._state.page_address))
+        client = Client(LoopbackNetwork("127.0.0.1"), Address.parse(self._state.page_address))
         received = b""
         try:
             async with client.stream("GET", "/state", connect_timeout_s=_TIMEOUT_S) as response:
@@ -146,16 +140,49 @@ class _Observed:
             await trio.sleep(_RATE_PERIOD_S)
 
     async def _poll(self) -> None:
-        """Query what the live view does not observe: request rates, and which members can vote."""
+        """Query what the live view does not observe."""
+
+    def _with_polled(self, latest: Snapshot) -> Snapshot:
+        return latest
+
+    def render(self, height: int) -> RenderableType:
+        """At most `height` lines."""
+        latest = self._latest
+        if latest is None:
+            return Text(f"Connecting to cluster {self._state.name}")
+        now_s = latest.now_s + trio.current_time() - self._received_s
+        return draw(self._with_polled(latest), self._rates, name=self._state.name, now_s=now_s, height=height)
+
+
+class ObservedCluster(Observed):
+    """Adds the request rates of the API servers, and which etcd members can vote."""
+
+    _state: ClusterState
+
+    def __init__(self, state: ClusterState) -> None:
+        super().__init__(state)
+        self._net = LoopbackNetwork("127.0.0.1", tls=state.tls)
+        self._requests: dict[str, tuple[float, float]] = {}
+        """By node: when they were counted last, and their number."""
+        self._members: Members = {}
+
+    def _is_complete(self, latest: Snapshot) -> bool:
+        """Without a quorum the clients of the live view never start."""
+        is_lost = lost_quorum(self._members, self._state.learners) is not None
+        return super()._is_complete(latest) or (is_lost and any(node.etcd for node in latest.nodes))
+
+    def _with_polled(self, latest: Snapshot) -> Snapshot:
+        return with_members(latest, self._members, self._state.learners)
+
+    async def _poll(self) -> None:
         with suppress(DamagedError):  # by a later cluster of this name; `_receive` reports the end of this one
-            self._state = local_cluster(self._state.name).state() or self._state  # steps change the members
-        if not isinstance(self._state, ClusterState):
-            return
-        self._learners = self._state.learners
+            state = local_cluster(self._state.name).state()
+            if state is not None and state.pid == self._state.pid:
+                self._state = cast("ClusterState", state)  # steps change the members
         async with trio.open_nursery() as nursery:
             for node, address in self._state.api_servers.items():
                 nursery.start_soon(self._measure_rate, node, Address.parse(address))
-            self._members = await status.query_members(self._state)
+            self._members = await query_members(self._state)
 
     async def _measure_rate(self, node: str, address: Address) -> None:
         is_real = engine_of(self._state.shape, "control_plane").is_real
@@ -174,22 +201,6 @@ class _Observed:
         if count >= before and now_s > before_s:  # a restarted API server counts from zero
             self._rates[node] = (count - before) / (now_s - before_s)
         self._requests[node] = now_s, count
-
-    # --- what is shown
-
-    def render(self, height: int) -> RenderableType:
-        """At most `height` lines."""
-        latest = self._latest
-        if latest is None:
-            return Text(f"Connecting to cluster {self._state.name}")
-        now_s = latest.now_s + trio.current_time() - self._received_s
-        return draw(
-            with_members(latest, self._members, self._learners),
-            self._rates,
-            name=self._state.name,
-            now_s=now_s,
-            height=height,
-        )
 
 
 def with_members(latest: Snapshot, members: Members, added_learners: Collection[str] = ()) -> Snapshot:

@@ -7,6 +7,7 @@ import sys
 
 from ha.cli.json_output import show_json
 from ha.control import errors
+from ha.control.messages import show_notes
 from ha.spec.catalogue import resolve
 from ha.spec.document import kind_of
 from ha.spec.load import load_document, scenarios
@@ -34,8 +35,7 @@ def validate(arguments: argparse.Namespace) -> int:
     else:
         for line in valid:
             print(f"{line}: valid")
-        for note in notes:
-            print(f"ha: note: {note}", file=sys.stderr)
+        show_notes(*notes)
         for problem in problems:
             print(f"ha: {problem}", file=sys.stderr)
     return errors.BAD_INPUT if problems else errors.OK

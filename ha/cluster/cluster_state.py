@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
+from collections.abc import Iterator
+
 from msgspec import field
 
 from ha.cluster.ports import ETCD_CLIENT
@@ -35,3 +38,14 @@ class ClusterState(SystemState, frozen=True, kw_only=True):
         if tls is not None:
             variables |= {"ETCDCTL_CACERT": tls.authority, "ETCDCTL_CERT": tls.certificate, "ETCDCTL_KEY": tls.key}
         return variables
+
+    def environment(self) -> dict[str, str]:
+        return ({} if self.kubeconfig is None else {"KUBECONFIG": self.kubeconfig}) | self.etcdctl_environment()
+
+    def access(self) -> Iterator[str]:
+        if self.kubeconfig is not None and ":" in self.kubeconfig:  # KUBECONFIG is a list
+            yield f"kubectl --kubeconfig {shlex.quote(self.kubeconfig)} get nodes"
+        elif self.kubeconfig is not None:
+            yield from (f"export KUBECONFIG={shlex.quote(self.kubeconfig)}", "kubectl get nodes")
+        yield from (f"export {variable}={shlex.quote(value)}" for variable, value in self.etcdctl_environment().items())
+        yield "etcdctl endpoint status -w table"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import aclosing
+from typing import ClassVar
 
 import msgspec
 from rich.console import Group, RenderableType
@@ -23,6 +24,7 @@ _TIMEOUT_S = 20.0
 class SystemReport(msgspec.Struct, frozen=True, kw_only=True):
     """The health of a user's system."""
 
+    system_name: ClassVar[str] = "custom"
     name: str
     topology: str
     page: str

@@ -18,8 +18,9 @@ OF_VERDICT: Final[dict[Verdict, int]] = {"pass": OK, "fail": FAILED, "inconclusi
 
 
 class CommandError(Exception):
-    """Ends a command with a message and an exit code."""
+    """Ends a command with a message and an exit code. `logs`: the files of a cluster that did not start."""
 
-    def __init__(self, message: str, code: int = FAILED) -> None:
+    def __init__(self, message: str, code: int = FAILED, logs: str = "") -> None:
         super().__init__(message)
         self.code = code
+        self.logs = logs

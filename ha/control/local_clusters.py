@@ -17,9 +17,9 @@ from typing import Any
 
 import msgspec
 
-from ha.cluster.cluster_state import ClusterState
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.systems import CONTROLS
 from ha.spec import Topology
 from ha.system.state import SystemState
 from ha.world.real import daemon
@@ -41,7 +41,7 @@ class Condition(enum.Enum):
     DIED = enum.auto()
 
 
-class DamagedError(Exception):
+class DamagedError(CommandError):
     """A cluster.json that cannot be read, perhaps written by another version."""
 
 
@@ -76,7 +76,7 @@ class LocalCluster:
             return None
         except (msgspec.MsgspecError, UnicodeDecodeError) as error:
             message = f"{self.file}: damaged, or written by another version of ha ({error})"
-            raise DamagedError(f"{message}; 'ha down {self.name}' deletes the cluster") from error
+            raise DamagedError(f"{message}; 'ha down {self.name}' deletes the cluster", errors.BAD_INPUT) from error
         return state if daemon.is_alive(state.pid, state.pid_started) else None
 
     def keeper(self) -> tuple[int, str] | None:
@@ -128,7 +128,7 @@ def _decode_state(data: bytes) -> SystemState:
     if "page" not in fields and isinstance(fields.get("shape"), dict):
         fields |= {"page": "", "shape": {"security": "none", **fields["shape"]}}
     state = msgspec.convert(fields, SystemState)
-    return state if state.shape.system else msgspec.convert(fields, ClusterState, str_keys=True)
+    return msgspec.convert(fields, CONTROLS[state.shape.system_name].state, str_keys=True)
 
 
 def is_name(name: str) -> bool:
@@ -180,10 +180,7 @@ def running_cluster(name: str | None) -> SystemState:
             raise CommandError("no cluster is running; start one with 'ha up stacked-3'", errors.BAD_INPUT)
         what = f"no cluster {name!r}" if name is not None else "several clusters are running: name one"
         raise CommandError(f"{what}; running: {', '.join(up)}", errors.BAD_INPUT)
-    try:
-        state = up[name].state()
-    except DamagedError as error:
-        raise CommandError(str(error), errors.BAD_INPUT) from error
+    state = up[name].state()
     if state is None:
         raise CommandError(f"cluster {name} is stopping", errors.BAD_INPUT)
     return state

@@ -1,9 +1,8 @@
-"""The directory that a run or a benchmark writes to."""
+"""The directory that a run or a benchmark writes to, and the files of a search."""
 
 from __future__ import annotations
 
 import shutil
-import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -13,6 +12,7 @@ import msgspec
 
 from ha.control import errors
 from ha.control.errors import CommandError
+from ha.control.messages import show_notes
 from ha.history.result import Result
 from ha.world.real.folders import used_bytes
 from ha.world.real.log_limit import LOG_BYTES_MAX, long_logs
@@ -25,6 +25,13 @@ _LARGE_BYTES = 256 << 20
 def run_directory(out: Path | None, name: str) -> Path:
     """Return `out`, or the path of a new directory in ``runs/``."""
     return (out or RUNS / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{name}").absolute()
+
+
+def repro_file(out: Path | None, seed: int, *, is_first: bool = True) -> Path:
+    """Return the file that repeats a failure. The first one is `out`, and later ones have their seed in the name."""
+    if out is None:
+        return Path(f"repro-{seed}.yaml")
+    return out if is_first else out.with_stem(f"{out.stem}-{seed}")
 
 
 def create_run_directory(out: Path | None, name: str) -> Path:
@@ -68,8 +75,8 @@ def copy_inputs(directory: Path, files: Sequence[Path]) -> None:
 def warn_if_large(directory: Path) -> None:
     """Report logs that were cut, and a run that takes much disk space, because nothing deletes it."""
     for log in long_logs(directory):
-        print(f"ha: note: {log} exceeded {LOG_BYTES_MAX >> 20} MiB, so its middle is left out", file=sys.stderr)
+        show_notes(f"{log} exceeded {LOG_BYTES_MAX >> 20} MiB, so its middle is left out")
     sizes = {path.name: used_bytes(path) for path in directory.iterdir()}
     if (size := sum(sizes.values())) > _LARGE_BYTES:
         name = max(sizes, key=sizes.__getitem__)
-        print(f"ha: note: {directory} takes {size >> 20} MiB, {sizes[name] >> 20} of them in {name}", file=sys.stderr)
+        show_notes(f"{directory} takes {size >> 20} MiB, {sizes[name] >> 20} of them in {name}")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import msgspec
 
 from ha.history.result import NodeRecord
@@ -36,6 +38,15 @@ class SystemState(msgspec.Struct, frozen=True, kw_only=True):
     def page_address(self) -> str:
         """The ``host:port`` of the live view."""
         return self.page.removeprefix("http://").partition("/")[0]
+
+    def environment(self) -> dict[str, str]:
+        """Return the variables with which the system's own tools reach it."""
+        return {}
+
+    def access(self) -> Iterator[str]:
+        """Describe how to reach the system."""
+        width = max(map(len, self.addresses))
+        return (f"{node:{width}}  {address}" for node, address in self.addresses.items())
 
 
 class ProbedNode(msgspec.Struct, frozen=True, kw_only=True):

@@ -6,12 +6,15 @@ This package imports only what the choices need, so that ``--help`` and completi
 from __future__ import annotations
 
 import argparse
+from typing import NoReturn
 
 import ha
 from ha.cli.parser import clusters, files, runs
 from ha.cli.parser.clusters import add_fault_arguments, add_step_arguments
 from ha.cli.parser.files import CHECK_BUDGET
 from ha.cli.parser.options import add_json
+from ha.control.errors import BAD_INPUT
+from ha.control.messages import AS_DATA, show_message
 
 __all__ = ["CHECK_BUDGET", "add_fault_arguments", "add_step_arguments", "parser"]
 
@@ -58,9 +61,17 @@ _ABBREVIATIONS = {
 """These worked in a release, and later options would make them ambiguous. The help does not show them."""
 
 
+class _Parser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        if not AS_DATA.get():
+            super().error(message)
+        show_message("error", message)
+        self.exit(BAD_INPUT)
+
+
 def parser() -> argparse.ArgumentParser:
     """The parser. Its result has the name of the command in `command`."""
-    root = argparse.ArgumentParser(
+    root: argparse.ArgumentParser = _Parser(
         prog="ha",
         description=ha.__doc__,
         epilog=_EXAMPLES,

@@ -12,7 +12,7 @@ import pytest
 
 import ha
 from ha.cli.main import main
-from ha.cli.status import ClusterReport
+from ha.control.kubernetes import ClusterReport
 from tests.programs import require
 
 pytestmark = pytest.mark.e2e

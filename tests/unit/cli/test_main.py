@@ -8,16 +8,19 @@ from pathlib import Path
 
 import pytest
 
-from ha.cli import run, run_once
+from ha.cli import run
 from ha.cli.main import main
 from ha.cli.parser import parser
+from ha.cli.run_options import RunOptions
 from ha.control import errors
 from ha.control.errors import CommandError
 from ha.control.run_directory import copy_inputs, warn_if_large
 from ha.experiment import worlds
+from ha.spec import load
 from ha.world.real import external_programs
 from ha.world.real.external_programs import ExternalProgramError
 from ha.world.real.zygote.client import WorldLostError
+from tests.unit.spec.conftest import SYSTEM
 
 
 @pytest.mark.parametrize(("verdict", "code"), [("pass", 0), ("fail", 1), ("inconclusive", 3)])
@@ -88,12 +91,12 @@ def test_lost_world_is_inconclusive(
 def test_repeat_command_parses_to_the_same_arguments(flags: list[str]) -> None:
     given = ["run", "my files/a shape.yaml", "--chaos", "it's.yaml", *flags, "--seed", "7"]
     arguments = parser().parse_args(given)
-    assert parser().parse_args(["run", *run_once._repeating_arguments(arguments, 7)]) == arguments
+    assert parser().parse_args(["run", *run._run_options(arguments).words(load.scenario("stacked-3"), 7)]) == arguments
 
 
 def test_repeat_command_contains_a_seed_that_was_drawn() -> None:
     arguments = parser().parse_args(["run", "stacked-3"])
-    assert run_once._repeating_arguments(arguments, 7) == ["stacked-3", "--seed", "7"]
+    assert run._run_options(arguments).words(load.scenario("stacked-3"), 7) == ["stacked-3", "--seed", "7"]
 
 
 @pytest.mark.parametrize("seed", ["-1", "x", "", "1.5", str(2**53 + 1)])
@@ -218,6 +221,6 @@ def test_large_run_directory_is_reported(tmp_path: Path, capsys: pytest.CaptureF
 
 def test_repeat_command_of_a_system_has_absolute_paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    Path("s.yaml").touch()
-    words = run_once._repeating_arguments(parser().parse_args(["run", "s.yaml", "--chaos", "a"]), 7, is_absolute=True)
+    Path("s.yaml").write_text(SYSTEM)
+    words = RunOptions(file="s.yaml", chaos="a").words(load.scenario("s.yaml"), 7)
     assert words == [str(tmp_path / "s.yaml"), "--chaos", "a", "--seed", "7"]

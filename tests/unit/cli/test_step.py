@@ -6,11 +6,12 @@ from pathlib import Path
 import pytest
 
 import ha
-from ha.cli.chaos import _encode, parse_fault
+from ha.cli.chaos import parse_fault
 from ha.cli.parser import parser
-from ha.cli.status import lost_quorum
 from ha.cli.step import parse_step
 from ha.cluster.view import MemberStatus
+from ha.control.kubernetes import lost_quorum
+from ha.control.requests import encode_fault
 from ha.spec import Step, Target
 from ha.spec.load import load_topology
 from ha.spec.problems import SpecError
@@ -65,7 +66,7 @@ def test_a_fault_can_be_permanent_and_hit_an_added_node() -> None:
 
 
 def test_a_cluster_of_an_earlier_release_gets_no_new_field() -> None:
-    assert b"permanent" not in _encode(parse_fault(PARSER.parse_args(["chaos", "kill", "worker-1"]), TOPOLOGY))
+    assert b"permanent" not in encode_fault(parse_fault(PARSER.parse_args(["chaos", "kill", "worker-1"]), TOPOLOGY))
 
 
 def test_an_added_learner_does_not_count_for_the_quorum() -> None:

@@ -1,7 +1,7 @@
 import pytest
 
-from ha.cli.status import lost_quorum
 from ha.cluster.view import MemberStatus
+from ha.control.kubernetes import lost_quorum
 
 VOTER = MemberStatus(member_id="1", leader_id="0", term=1, revision=1)
 WIPED = MemberStatus(member_id="2", leader_id="0", term=0, revision=0, is_learner=True)

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from ha.cli.console import show
-from ha.cli.status import ClusterReport, _refusal, render
+from ha.control.kubernetes import ClusterReport, _refusal, render
 
 REFUSAL = '2026-01-01T00:00:01.000000Z refused to start error="raft/journal: damaged at byte 7"'
 SERVING = "2026-01-01T00:00:02.000000Z serving clients address=127.0.0.1:2379"
