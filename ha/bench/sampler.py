@@ -27,7 +27,7 @@ def _package(frame: FrameType | None) -> str:
             return "imports"
         parts = frame.f_globals.get("__name__", "__main__").split(".")
         if not found and parts[0] not in sys.stdlib_module_names and parts[0] != "__main__":
-            found = ".".join(parts[:2]) if parts[0] == "ha" else parts[0]
+            found = ".".join(parts[: 3 if parts[1:2] == ["model"] else 2]) if parts[0] == "ha" else parts[0]
         frame = frame.f_back
     return found or "other"
 
