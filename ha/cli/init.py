@@ -8,6 +8,7 @@ from pathlib import Path
 
 from ha.control import errors, repeat
 from ha.control.errors import CommandError
+from ha.spec.catalogue import catalogue
 from ha.spec.foreign.cluster import read_cluster
 from ha.spec.foreign.fields import valid_name
 from ha.spec.load import load_topology
@@ -47,7 +48,7 @@ roles:
     # restart: always  # or on-failure, never
 
 # http, etcd, redis, postgresql, zookeeper, nats, or your own class as module:Class.
-# http: the body is the value, 404 means absent, and any other status that is not 2xx means unknown.
+# http: the body is the value, and 404 means absent.
 client: {type: http, port: 8000, read: "GET /kv/{key}", write: "PUT /kv/{key}"}
 
 # linearizable, durable; for transactions serializable, snapshot-isolation or read-committed.
@@ -66,14 +67,20 @@ def init(arguments: argparse.Namespace) -> int:
     if arguments.sources:
         _write_topology(arguments.file or Path("my-cluster.yaml"), arguments.sources)
     else:
-        _write_system(arguments.file or Path("my-store.yaml"))
+        _write_system(arguments.file or Path("my-store.yaml"), with_example=arguments.example)
     return errors.OK
 
 
-def _write_system(path: Path) -> None:
+def _write_system(path: Path, *, with_example: bool) -> None:
     name = re.sub(r"[^a-z0-9]+", "-", path.stem.lower())[:63].strip("-") or "my-store"
+    server = path.parent / "server.py"
+    if with_example and server.exists():
+        raise CommandError(f"{server} exists already; use an empty directory", errors.BAD_INPUT)
     _create(path, _FILE.replace('"NAME"', name if re.match(r"[a-z].*-", name) else f'"{name}"'))
-    print(f"Wrote {path}. Enter the command of your program, then: {repeat.command(['run', str(path)])}")
+    if with_example:
+        _create(server, catalogue()["kv-store"].with_name("kv_store.py").read_text("utf-8"))
+    advice = f" and {server}. Run it" if with_example else ". Enter the command of your program, then"
+    print(f"Wrote {path}{advice}: {repeat.command(['run', str(path)])}")
 
 
 def _write_topology(path: Path, sources: list[Path]) -> None:

@@ -93,7 +93,9 @@ def add_init(commands: Commands) -> None:
     parser.add_argument(
         "file", nargs="?", type=Path, metavar="FILE", help="default: my-store.yaml, with --from my-cluster.yaml"
     )
-    parser.add_argument(
+    start = parser.add_mutually_exclusive_group()
+    start.add_argument("--example", action="store_true", help="also write server.py, a small store with a bug to find")
+    start.add_argument(
         "--from",
         dest="sources",
         action="extend",
