@@ -70,6 +70,8 @@ syncobj.monotonicTime = _now
 class Peer(Node):  # type: ignore[misc]  # PySyncObj is untyped
     """PySyncObj's object for a member. Its hash is stable; the hash of a str differs between processes."""
 
+    __module__ = "ha.raft.adapter"  # as in the pickled snapshots of earlier releases
+
     def __init__(self, name: str) -> None:
         super().__init__(name)
         self.name = name

@@ -29,7 +29,7 @@ import trio
 from pysyncobj import journal, serializer, syncobj
 from pysyncobj import pickle as stock_pickle
 
-from ha.model.raft.adapter import use_clock
+from ha.model.raft.adapter import Peer, use_clock
 from ha.model.raft.stock.files import FilePath, JournalFile
 from ha.world import Host
 
@@ -39,7 +39,7 @@ _PLAIN = {
     ("__builtin__", "set"),
     ("builtins", "set"),
     ("_codecs", "encode"),
-    ("ha.model.raft.adapter", "Peer"),
+    (Peer.__module__, "Peer"),
     ("pysyncobj.node", "Node"),
     ("pysyncobj.node", "TCPNode"),
 }
