@@ -1,31 +1,19 @@
 """A highly available cluster on one machine, a failure, and a checked verdict."""
 
-from ha import moved  # noqa: F401  (it registers the module paths of earlier releases)
+from ha import moved
 
 __version__ = "0.3.0"
 
 # The Python API. Every process of a cluster imports this package, so a name is imported when it is first used.
 # Type checkers read __init__.pyi.
-_MODULES = {
-    "BadInputError": "ha.api.errors",
-    "Cluster": "ha.api.clusters",
-    "Error": "ha.api.errors",
-    "Injection": "ha.api.clusters",
-    "NotAttestedError": "ha.api.errors",
-    "NotHealthyError": "ha.api.errors",
-    "Result": "ha.api.runs",
-    "StepFailedError": "ha.api.errors",
-    "run": "ha.api.runs",
-    "up": "ha.api.clusters",
+_API = {
+    "ha.api.clusters": ["Cluster", "Injection", "up"],
+    "ha.api.errors": ["BadInputError", "Error", "NotAttestedError", "NotHealthyError", "StepFailedError"],
+    "ha.api.runs": ["Result", "run"],
 }
-__all__ = list(_MODULES)
-
-
-def __getattr__(name: str) -> object:
-    if name not in _MODULES:
-        raise AttributeError(f"module 'ha' has no attribute {name!r}")
-    return getattr(__import__(_MODULES[name], fromlist=[name]), name)
+__all__ = sorted(name for names in _API.values() for name in names)  # noqa: PLE0605  (a list)
+__getattr__ = moved.aliases(__name__, _API)
 
 
 def __dir__() -> list[str]:
-    return [*globals(), *_MODULES]
+    return [*globals(), *__all__]

@@ -1,8 +1,13 @@
-"""Keeps the module paths of earlier releases importable. An old name gives the same object as the new one."""
+"""Keeps the imports of earlier releases working. An old name gives the same object as the new one.
+
+Every process imports this module, so it imports nothing else until an old name is used. Type checkers see only the
+new names, which keeps our own code from using the old ones.
+"""
 
 import sys
+from collections.abc import Callable, Collection, Mapping, Sequence
 from importlib import import_module
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
 _GROUPS = [
@@ -12,7 +17,9 @@ _GROUPS = [
     ("ha.bench.", "ha.compare.", "reliability remote short_rounds"),
     ("ha.check.", "ha.check.kubernetes.", "abandoned chores committed convergence known_changes leaders routing"),
     ("ha.check.", "ha.check.kubernetes.", "takeovers virtual_ip watch_cache watch_guarantees"),
+    ("ha.cli.", "ha.control.", "errors escaping local_clusters repeat run_directory"),
     ("ha.cluster.", "ha.selftest.", "hiccups monitors rigs small_buffers"),
+    ("ha.experiment.", "ha.selftest.", "monitors"),
     ("ha.report.", "ha.compare.report.", "comparison"),
     ("ha.report.comparison_", "ha.compare.report.", "cells matrix page promises repairs statements timelines yearly"),
     ("ha.spec.", "ha.spec.custom.", "polling system templates"),
@@ -22,7 +29,37 @@ _GROUPS = [
     ("ha.spec.", "ha.spec.kubernetes.", "operator_rules operators"),
 ]
 """The old prefix, the new prefix, and the modules. A package includes its modules."""
-MOVED = {old + name: new + name for old, new, names in _GROUPS for name in names.split()}
+MOVED = {old + name: new + name for old, new, names in _GROUPS for name in names.split()} | {
+    "ha.aliases": "ha.moved",
+    "ha.cli.system_status": "ha.control.custom",
+    "ha.experiment.benchmarks": "ha.compare.measure",
+    "ha.workload.catalogue": "ha.workload.load",
+}
+NAMES = [
+    ("ha.chaos.faults", "ha.chaos.faults", "Strike=Occurrence"),
+    ("ha.cli.status", "ha.control.kubernetes", "ClusterReport Members NodeReport lost_quorum query_members"),
+    ("ha.cluster", "ha.cluster.cluster", "Cluster"),
+    ("ha.cluster", "ha.cluster.observer", "Observer"),
+    ("ha.cluster", "ha.cluster.plan", "Plan"),
+    ("ha.cluster", "ha.cluster.view", "View"),
+    ("ha.cluster", "ha.first_release", "node_names"),
+    ("ha.cluster", "ha.system", "NodePlan NoLeaderSeenError NotReadyError"),
+    ("ha.history.formats", "ha.first_release", "registry"),
+    ("ha.history.formats", "ha.history.formats.format", "excerpt"),
+    ("ha.model.raft", "ha.first_release", "open_engine"),
+    ("ha.spec.benchmarks", "ha.spec.measures", "MEASURES"),
+    ("ha.spec.vocabulary", "ha.spec.workload_kinds", "WorkloadType"),
+    ("ha.spec.workloads", "ha.spec.workload_kinds", "WorkloadKind"),
+    ("ha.workload", "ha.cluster.workloads.drivers", "Load"),
+    ("ha.world", "ha.world.network", "Copied=CopyResult"),
+    ("ha.world.real", "ha.first_release", "FAULTS"),
+    ("ha.world.real", "ha.world.real.world", "RealWorld open_world"),
+    ("ha.world.real", "ha.world.real.zygote.client", "WorldLostError"),
+    ("ha.world.real", "ha.world.real.zygote.process", "LeftoverError"),
+    ("ha.world.sim", "ha.first_release", "FAULTS"),
+]
+"""The module that had the names, the module that has them, and the names. Both modules have their path of today."""
+_FORMER_HOMES = {old for old, _, _ in NAMES} | {old.rpartition(".")[0] for old in MOVED}
 
 
 def new_name(name: str) -> str | None:
@@ -33,20 +70,51 @@ def new_name(name: str) -> str | None:
     return MOVED[old] + name.removeprefix(old) if old else None
 
 
-class _Aliases:
-    """A finder and its loader. Python returns what a loader leaves in `sys.modules`."""
+def aliases(old: str, moved: Mapping[str, Collection[str]]) -> Callable[[str], object]:
+    """Return a ``__getattr__`` for the module `old`. It imports on demand the names that `moved` lists by module.
 
-    def find_spec(self, name: str, _path: object, _target: object = None) -> ModuleSpec | None:
-        return ModuleSpec(name, self) if new_name(name) else None  # type: ignore[arg-type]  # importlib.abc loads slowly
+    ``Old=New`` is a name that changed. The modules that left a package remain its attributes.
+    """
+    places = {one.split("=")[0]: (module, one.split("=")[-1]) for module, names in moved.items() for one in names}
 
-    def create_module(self, _spec: ModuleSpec) -> None:
-        """Use the default, which `exec_module` replaces."""
+    def find(name: str) -> object:
+        if name in places:
+            module, attribute = places[name]
+            return getattr(import_module(module), attribute)
+        if f"{old}.{name}" in MOVED:
+            return import_module(f"{old}.{name}")
+        raise AttributeError(f"module {old!r} has no attribute {name!r}")
+
+    return find
+
+
+class _Loader(SourceFileLoader):
+    """Python returns what a loader leaves in `sys.modules`. ``python -m`` runs the loader's file instead."""
 
     def exec_module(self, module: ModuleType) -> None:
-        name = new_name(module.__name__)
-        assert name is not None
-        sys.modules[module.__name__] = import_module(name)
+        if name := new_name(self.name):
+            sys.modules[self.name] = import_module(name)
+            # Importing these by their old paths would overwrite exports of the same name, such as `grpc.server`.
+            for inner in [one for one in list(sys.modules) if one.startswith(f"{name}.")]:
+                sys.modules[self.name + inner.removeprefix(name)] = sys.modules[inner]
+        else:
+            moved = {new: names.split() for old, new, names in NAMES if old == self.name}
+            vars(module)["__getattr__"] = aliases(self.name, moved)
+            super().exec_module(module)
+
+
+class _Finder:
+    def find_spec(self, name: str, path: Sequence[str] | None, _target: object = None) -> ModuleSpec | None:
+        if new := new_name(name):
+            path = import_module(new.rpartition(".")[0]).__path__
+        elif name not in _FORMER_HOMES:
+            return None
+        spec = PathFinder.find_spec(new or name, path)
+        if spec and spec.origin:
+            spec.name = name
+            spec.loader = _Loader(name, spec.origin)
+        return spec
 
 
 # First, because Python's own finder would load the modules of a moved package a second time.
-sys.meta_path.insert(0, _Aliases())
+sys.meta_path.insert(0, _Finder())

@@ -24,13 +24,19 @@ class Victim(msgspec.Struct, frozen=True, order=True):
 
 
 async def resolve(
-    target: Target, plan: Supervisor, view: Selection, random: Random, *, exclude: Collection[str] = ()
+    target: Target,
+    plan: Supervisor,
+    view: Selection,
+    random: Random,
+    *,
+    exclude: Collection[str] = (),
+    besides: Collection[str] = (),
 ) -> list[Victim]:
     """Return the victims, sorted. `plan`: only its `nodes` are read. `exclude`: nodes that are not selected.
 
-    Raises NoLeaderSeenError if the target is a leader and there is none.
+    Raises NoLeaderSeenError if the target is a leader and there is none. `besides` is the former name of `exclude`.
     """
-    candidates = [node for node in await view.select(target.select) if node not in exclude]
+    candidates = [node for node in await view.select(target.select) if node not in (*exclude, *besides)]
     if target.component is not None:
         candidates = [node for node in candidates if target.component in plan.nodes[node].components]
     chosen = random.sample(candidates, count_taken(target, len(candidates)))

@@ -54,12 +54,12 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """By node."""
     members: dict[str, Address]
     """Client addresses of the etcd members, by node. A member has the name of its node. Dead ones count."""
-    disk_faults: bool
+    disk_faults: bool = False
     """Whether faults may hit the disks of etcd members."""
-    relayed_members: dict[str, Address]
+    relayed_members: dict[str, Address] = {}
     """Where real etcd members accept their peers, behind their relays, by node. Empty: there are no relays."""
     balancer_stats: Address | None
-    certificates: Certificates
+    certificates: Certificates = Certificates()
     addresses: Mapping[str, str] = {}
     """By node, including the spare machines."""
     cluster_token: str = ""

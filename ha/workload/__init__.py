@@ -11,10 +11,8 @@ under one identity. No two writes have the same value.
 
 from __future__ import annotations
 
-from ha.aliases import aliases
 from ha.workload.load import Context, Driver, LoadGenerator, NotSetUpError
 from ha.workload.pacing import Arrivals
 from ha.workload.recorder import Recorder
 
 __all__ = ["Arrivals", "Context", "Driver", "LoadGenerator", "NotSetUpError", "Recorder"]
-__getattr__ = aliases(__name__, {"ha.cluster.workloads.drivers": ["Load"]})

@@ -87,8 +87,12 @@ class Recorder:
         self._outstanding[id(operation)] = operation
         return operation
 
-    def complete(self, begun: Operation, reply: Reply) -> Operation:
-        """End an operation and record it."""
+    invoke = begin  # its name in the first release
+
+    def complete(self, begun: Operation, reply: Reply | Outcome, **fields: object) -> Operation:
+        """End an operation and record it. An outcome with `fields` stands for a reply, as in the first release."""
+        if isinstance(reply, str):
+            reply = replace(Reply(outcome=reply), **fields)
         del self._outstanding[id(begun)]
         operation = replace(
             begun,

@@ -30,7 +30,7 @@ _JSON_TYPES = {
     "check": ["ha.report.check:Checked", "ha.cli.check:Checked"],
     "validate .problems[]": ["ha.spec.problems:Problem"],
     "doctor .findings[]": ["ha.world.real.doctor:Finding"],
-    "up": ["ha.cli.clusters:ClusterState"],
+    "up": ["ha.cluster.cluster_state:ClusterState", "ha.cli.clusters:ClusterState"],
     "status .clusters[]": ["ha.cli.status:ClusterReport"],
     "status of a System .clusters[]": ["ha.control.custom:SystemReport", "ha.cli.system_status:SystemReport"],
     "chaos": ["ha.history:FaultEvent"],

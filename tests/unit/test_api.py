@@ -47,7 +47,7 @@ def test_zero_and_leading_dashes_reach_the_command() -> None:
 def test_stub_declares_every_export() -> None:
     stub = ast.parse(Path(ha.__file__).with_suffix(".pyi").read_text())
     imports = [node for node in stub.body if isinstance(node, ast.ImportFrom)]
-    assert {name.name: node.module for node in imports for name in node.names} == ha._MODULES
+    assert {node.module: [name.name for name in node.names] for node in imports} == ha._API
     assert ast.literal_eval(stub.body[-1].value) == ha.__all__
 
 
@@ -55,7 +55,7 @@ def test_package_and_plugin_import_nothing_else() -> None:
     program = "import sys, pytest; old = set(sys.modules); import ha.pytest_plugin; print(*set(sys.modules) - old)"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     loaded = {name for name in done.stdout.split() if name.partition(".")[0] not in sys.stdlib_module_names}
-    assert loaded == {"ha", "ha.api", "ha.pytest_plugin"}
+    assert loaded == {"ha", "ha.api", "ha.moved", "ha.pytest_plugin"}
 
 
 @pytest.fixture

@@ -42,7 +42,7 @@ def driver(
 
 
 class Load(LoadGenerator):
-    """The clients of a Kubernetes cluster that is known only by its addresses."""
+    """The clients of a Kubernetes cluster that is known only by its addresses. ``service`` needs `pod_nodes`."""
 
     def __init__(
         self,
@@ -51,7 +51,7 @@ class Load(LoadGenerator):
         host: Host,
         server: Address | None,
         members: Mapping[str, Address],
-        pod_nodes: Sequence[str],
+        pod_nodes: Sequence[str] = (),
         record: Callable[[Operation], None],
         record_watch: Callable[[WatchRecord], None],
         now_s: Callable[[], float],

@@ -49,7 +49,6 @@ class Bench:
             host=self.host,
             server=Address(self.world.address("api"), PORT),
             members={},
-            pod_nodes=[],
             record=self.history.append,
             record_watch=self.watches.append,
             now_s=trio.current_time,

@@ -44,7 +44,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     cloud_provider: Literal["", "external"] = ""
     """external: the node stays tainted until a cloud-controller-manager has initialized it."""
     cpu: str | None = None
-    """Reported capacity, a Kubernetes quantity. None: the capacity of the machine."""
+    memory: str | None = None
+    """Reported capacities, as Kubernetes quantities. None: the capacity of the machine."""
     max_pods: int = 110
     port: int = 10250
     tls: Credentials | None = None

@@ -139,7 +139,7 @@ class NodeRegistration:
             **{name: amount for name, amount in capacity.items() if "/" in name},  # advertised by an administrator
             "cpu": canonical_quantity(config.cpu or str(system.cpus)),
             "ephemeral-storage": canonical_quantity(f"{system.storage_bytes // 1024}Ki"),
-            "memory": canonical_quantity(f"{system.memory_bytes // 1024}Ki"),
+            "memory": canonical_quantity(config.memory or f"{system.memory_bytes // 1024}Ki"),
             "pods": str(config.max_pods),
         }
         return {

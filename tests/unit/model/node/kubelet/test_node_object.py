@@ -20,13 +20,14 @@ def renewed_at(cluster: Cluster) -> str:
 
 async def test_node_registers_with_labels_taints_and_capacity(cluster: Cluster) -> None:
     taint = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
-    await cluster.boot("n1", labels={"role": "x"}, taints=[taint], cpu="4", max_pods=20)
+    await cluster.boot("n1", labels={"role": "x"}, taints=[taint], cpu="4", memory="3Gi", max_pods=20)
     await trio.sleep(1)
     node = cluster.api.get(NODE, "n1")
     assert node["metadata"]["labels"]["role"] == "x"
     assert node["metadata"]["labels"]["kubernetes.io/hostname"] == "n1"
     assert node["spec"]["taints"] == [taint]
     assert (node["status"]["allocatable"]["cpu"], node["status"]["capacity"]["pods"]) == ("4", "20")
+    assert node["status"]["capacity"]["memory"] == "3Gi"
     assert conditions(node) == {
         "Ready": "True",
         "MemoryPressure": "False",
