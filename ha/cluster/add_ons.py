@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from ha.cluster.manifests import PROXY_DAEMON_SET
 from ha.model.kube.client import KubeClient
-from ha.model.kube.errors import ApiError
+from ha.model.kube.errors import Tolerating
 from ha.model.kube.kinds import CLUSTER_ROLE, CLUSTER_ROLE_BINDING, DAEMON_SET, NODE, STORAGE_CLASS, Kind, Object
 from ha.model.kube.volumes import STANDARD_CLASS
 
@@ -36,8 +36,5 @@ async def install(client: KubeClient, plan: Plan) -> None:
 
 
 async def _create(client: KubeClient, kind: Kind, manifest: Object, namespace: str | None) -> None:
-    try:
+    with Tolerating(409):
         await client.create(kind, manifest, namespace)
-    except ApiError as error:
-        if error.status != 409:
-            raise

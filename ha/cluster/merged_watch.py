@@ -12,7 +12,7 @@ from collections import deque
 
 from ha.model.kube.informer import OnChange
 from ha.model.kube.kinds import Object
-from ha.model.kube.meta import object_key
+from ha.model.kube.meta import object_key, resource_version
 from ha.model.kube.workqueue import Key
 
 _REMEMBERED_DELETIONS = 10_000
@@ -48,21 +48,21 @@ class MergedWatch:
         reported = new or old
         assert reported is not None, "a change has an old or a new object"
         key, uid = object_key(reported), reported["metadata"]["uid"]
-        if uid in self._deleted or (new is not None and (uid, _version(new)) in self._abandoned):
+        if uid in self._deleted or (new is not None and (uid, resource_version(new)) in self._abandoned):
             return
         known, is_outdated = self._objects.get(key), key in self._outdated
         self._outdated.discard(key)
         if known is not None and known["metadata"]["uid"] != uid:
             replaces_known = old is not None and old["metadata"]["uid"] == known["metadata"]["uid"]
-            if not (replaces_known or is_outdated) and _version(reported) < _version(known):
+            if not (replaces_known or is_outdated) and resource_version(reported) < resource_version(known):
                 return  # a predecessor that only a lagging server has seen
             self._delete(known)  # another object has taken its name
             known = None
         if new is None:
             self._delete(known or reported)
-        elif known is None or _version(new) > _version(known) or (is_outdated and new != known):
+        elif known is None or resource_version(new) > resource_version(known) or (is_outdated and new != known):
             self._objects[key] = new
-            self._reported.append((uid, _version(new)))
+            self._reported.append((uid, resource_version(new)))
             self._on_change(known, new)
 
     def _delete(self, obj: Object) -> None:
@@ -71,7 +71,3 @@ class MergedWatch:
         if len(self._deleted) > _REMEMBERED_DELETIONS:
             del self._deleted[next(iter(self._deleted))]
         self._on_change(obj, None)
-
-
-def _version(obj: Object) -> int:
-    return int(obj["metadata"]["resourceVersion"])

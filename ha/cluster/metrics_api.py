@@ -17,7 +17,7 @@ from ha.http import HttpError
 from ha.model.controlplane.cloud_controller_manager import MetricsServerConfig
 from ha.model.kube.client import KubeClient
 from ha.model.kube.conditions import condition
-from ha.model.kube.errors import ApiError
+from ha.model.kube.errors import ApiError, Tolerating
 from ha.model.kube.kinds import API_SERVICE, NODE_METRICS, SERVICE, Kind, Object
 from ha.spec.kubernetes.engines import engine_of
 from ha.system.start import poll_ready
@@ -81,9 +81,6 @@ def _api_service(plan: Plan) -> Object:
 
 
 async def _get_or_create(client: KubeClient, kind: Kind, manifest: Object) -> Object:
-    try:
+    with Tolerating(404):
         return await client.get(kind, manifest["metadata"]["name"], manifest["metadata"].get("namespace"))
-    except ApiError as error:
-        if error.status != 404:
-            raise
     return await client.create(kind, manifest)

@@ -8,7 +8,7 @@ msgspec decodes base64 and integers in strings itself, so keys and values are de
 
 from __future__ import annotations
 
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -221,16 +221,20 @@ class _Error(msgspec.Struct, frozen=True):
     """A streaming call nests its error here. Other calls repeat the message."""
 
 
-_decoders: dict[type[object], msgspec.json.Decoder[object]] = {}
+_decoders: dict[type[Any], msgspec.json.Decoder[Any]] = {}
+
+
+def decode_json(kind: type[T], body: bytes) -> T:
+    decoder: msgspec.json.Decoder[T] | None = _decoders.get(kind)
+    if decoder is None:
+        decoder = _decoders[kind] = msgspec.json.Decoder(kind, strict=False)
+    return decoder.decode(body)
 
 
 def decode_response(kind: type[T], body: bytes) -> T:
     """Decode a response. Raises EtcdError if it is malformed."""
-    decoder = _decoders.get(kind)
-    if decoder is None:
-        decoder = _decoders[kind] = msgspec.json.Decoder(kind, strict=False)
     try:
-        return decoder.decode(body)  # type: ignore[return-value]
+        return decode_json(kind, body)
     except msgspec.MsgspecError as error:
         raise EtcdError(INTERNAL, f"malformed response: {error}", definite=False) from error
 

@@ -14,7 +14,7 @@ import json
 import re
 from binascii import b2a_base64
 from collections.abc import Iterable
-from typing import Any, TypeVar, get_args
+from typing import TypeVar, get_args
 
 import msgspec
 import orjson
@@ -40,6 +40,7 @@ from ha.model.etcd.api import (
     WatchResult,
 )
 from ha.model.etcd.errors import HTTP_STATUS
+from ha.model.etcd.responses import decode_json
 
 T = TypeVar("T")
 
@@ -67,29 +68,19 @@ class MalformedError(Exception):
 # Requests
 
 
-_decoders: dict[type[Any], msgspec.json.Decoder[Any]] = {}
-
-
-def _decode(kind: type[T], body: bytes) -> T:
-    decoder: msgspec.json.Decoder[T] | None = _decoders.get(kind)
-    if decoder is None:
-        decoder = _decoders[kind] = msgspec.json.Decoder(kind, strict=False)
-    return decoder.decode(body)
-
-
 def decode(kind: type[T], body: bytes) -> T:
     """Decode a request. An empty body is an empty request. Raises MalformedError."""
     if not body:
         body = b"{}"
     try:
         if _CAMEL_FIELD.search(body) is None:
-            return _decode(kind, body)
+            return decode_json(kind, body)
     except msgspec.ValidationError:
         pass  # it may be in one of the other forms
     except msgspec.MsgspecError as error:
         raise MalformedError(str(error)) from error
     try:
-        return _decode(kind, orjson.dumps(_to_usual_form(orjson.loads(body), "")))
+        return decode_json(kind, orjson.dumps(_to_usual_form(orjson.loads(body), "")))
     except (msgspec.MsgspecError, orjson.JSONDecodeError) as error:
         raise MalformedError(str(error)) from error
 

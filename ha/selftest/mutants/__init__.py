@@ -50,6 +50,17 @@ def mutant(name: MutantName, component: str, summary: str) -> Callable[[Callable
     return register
 
 
+def after(owner: type, name: str, bug: Callable[..., None]) -> Patch:
+    """Return a patch that calls `bug` after a method without a result. It gets the positional arguments."""
+    original = getattr(owner, name)
+
+    def method(*arguments: object, **options: object) -> None:
+        original(*arguments, **options)
+        bug(*arguments)
+
+    return owner, name, method
+
+
 def registry() -> dict[MutantName, Mutant]:
     """Return every mutant by its name, sorted by component and name."""
     # These modules register their mutants. They import the components that they patch.

@@ -26,7 +26,7 @@ from ha.model.kube.election import LeaderElector
 from ha.model.kube.errors import ApiError, service_unavailable
 from ha.model.kube.kinds import Object
 from ha.model.node.proxy import table
-from ha.selftest.mutants import Patch, mutant
+from ha.selftest.mutants import Patch, after, mutant
 from ha.world import Stream
 
 
@@ -111,27 +111,21 @@ def _eviction_never_comes() -> Sequence[Patch]:
 
 @mutant("two-active", "kube-scheduler", "any candidate takes a Lease after three missed renewals, before it expires")
 def _two_active() -> Sequence[Patch]:
-    original = LeaderElector._observe
-
-    def observe(self: LeaderElector, lease: Object) -> None:
-        original(self, lease)
+    def observe(self: LeaderElector, *_: object) -> None:
         if self.holder != self._identity:
             self._observed_at -= self._lease_duration_s - 3 * self._retry_period_s
 
-    return [(LeaderElector, "_observe", observe)]
+    return [after(LeaderElector, "_observe", observe)]
 
 
 @mutant(
     "election-by-wall-clock", "kube-scheduler", "a candidate compares the renewal time of a Lease with its own clock"
 )
 def _election_by_wall_clock() -> Sequence[Patch]:
-    original = LeaderElector._observe
-
     def observe(self: LeaderElector, lease: Object) -> None:
-        original(self, lease)
         self._observed_at -= self._host.wall_clock() - datetime.fromisoformat(lease["spec"]["renewTime"]).timestamp()
 
-    return [(LeaderElector, "_observe", observe)]
+    return [after(LeaderElector, "_observe", observe)]
 
 
 @mutant("list-from-stale-cache", "kube-apiserver", "a consistent list does not wait until the cache is current")

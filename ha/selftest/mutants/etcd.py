@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 import msgspec
 import trio
@@ -18,7 +18,7 @@ from ha.model.etcd.machine import EtcdMachine, Leases
 from ha.model.etcd.mvcc import Snapshot, Store
 from ha.model.etcd.service import EtcdService
 from ha.model.etcd.watch import WatchHub
-from ha.selftest.mutants import Patch, mutant
+from ha.selftest.mutants import Patch, after, mutant
 from ha.world import Host
 
 
@@ -123,13 +123,10 @@ def _lease_by_wall_clock() -> Sequence[Patch]:
     "inherited-lease-immortal", "etcd", "a new leader expires only the leases that it has granted or renewed itself"
 )
 def _inherited_lease_immortal() -> Sequence[Patch]:
-    original = Lessor.promote
-
-    def promote(self: Lessor, term: int, *, extend_s: float) -> None:
-        original(self, term, extend_s=extend_s)
+    def promote(self: Lessor, *_: object) -> None:
         self._heap.clear()
 
-    return [(Lessor, "promote", promote)]
+    return [after(Lessor, "promote", promote)]
 
 
 @mutant("deposed-leader-expires", "etcd", "a deposed leader still expires leases, and the log ignores its term")
@@ -158,13 +155,10 @@ def _key_stays_attached() -> Sequence[Patch]:
 
 @mutant("snapshot-forgets-lease-keys", "etcd", "leases have no keys after a restore from a snapshot")
 def _snapshot_forgets_lease_keys() -> Sequence[Patch]:
-    original = EtcdMachine.restore
-
-    def restore(self: EtcdMachine, parts: Iterator[bytes]) -> None:
-        original(self, parts)
+    def restore(self: EtcdMachine, *_: object) -> None:
         self.leases = Leases(self.leases.ttls_s)
 
-    return [(EtcdMachine, "restore", restore)]
+    return [after(EtcdMachine, "restore", restore)]
 
 
 @mutant("count-stops-at-limit", "etcd", "a range stops counting one key after its limit")

@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
@@ -15,7 +15,7 @@ from ha.model.etcd.errors import NO_SPACE
 from ha.model.etcd.machine import EtcdMachine
 from ha.model.etcd.mvcc import Snapshot
 from ha.model.etcd.quota import cost_bytes
-from ha.selftest.mutants import Patch, mutant
+from ha.selftest.mutants import Patch, after, mutant
 
 
 @mutant("restore-revives-deleted-keys", "etcd", "the compaction of a revision bump drops deletions before their keys")
@@ -41,13 +41,10 @@ def _restore_forgets_ttls() -> Sequence[Patch]:
 
 @mutant("snapshot-forgets-alarms", "etcd", "a member that starts from a snapshot of its log has no alarms, and writes")
 def _snapshot_forgets_alarms() -> Sequence[Patch]:
-    original = EtcdMachine.restore
-
-    def restore(self: EtcdMachine, parts: Iterator[bytes]) -> None:
-        original(self, parts)
+    def restore(self: EtcdMachine, *_: object) -> None:
         self.alarms = []
 
-    return [(EtcdMachine, "restore", restore)]
+    return [after(EtcdMachine, "restore", restore)]
 
 
 @mutant("full-member-skips-writes", "etcd", "a member does not apply a committed write that exceeds its own quota")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 
 from ha.model.raft import bootstrap
 from ha.model.raft.adapter import SyncObjAdapter
@@ -10,7 +10,7 @@ from ha.model.raft.core import RaftCore
 from ha.model.raft.journal import Journal
 from ha.model.raft.reconfiguration import ChangeQueue
 from ha.model.raft.state import ReplicatedState
-from ha.selftest.mutants import Patch, mutant
+from ha.selftest.mutants import Patch, after, mutant
 from ha.world import Host
 
 
@@ -53,13 +53,10 @@ def _removed_leader_counted() -> Sequence[Patch]:
 
 @mutant("snapshot-forgets-members", "raft", "a member that restores a snapshot falls back to its first configuration")
 def _snapshot_forgets_members() -> Sequence[Patch]:
-    original = ReplicatedState.restore
-
-    def restore(self: ReplicatedState, parts: Iterator[bytes]) -> None:
-        original(self, parts)
+    def restore(self: ReplicatedState, *_: object) -> None:
         self.configuration = None
 
-    return [(ReplicatedState, "restore", restore)]
+    return [after(ReplicatedState, "restore", restore)]
 
 
 @mutant("forced-cluster-drops-log", "raft", "a forced new cluster keeps only the survivor's snapshot, not its log")

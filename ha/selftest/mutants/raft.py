@@ -19,7 +19,7 @@ from ha.model.raft.records import encode_batch
 from ha.model.raft.replica import Replica
 from ha.model.raft.replication import Replicator
 from ha.model.raft.sessions import Request, SessionRow, Sessions
-from ha.selftest.mutants import Patch, mutant
+from ha.selftest.mutants import Patch, after, mutant
 from ha.world import Disk
 
 _FAR = 1 << 60
@@ -42,14 +42,11 @@ def _vote_twice() -> Sequence[Patch]:
 
 @mutant("forget-vote", "raft", "a restarted member has forgotten its term and vote, and votes again")
 def _forget_vote() -> Sequence[Patch]:
-    original = RaftCore.__init__
-
-    def init(self: RaftCore, *args: object, **kwargs: object) -> None:
-        original(self, *args, **kwargs)  # type: ignore[arg-type]
+    def init(self: RaftCore, *_: object) -> None:
         self.journal.vote = None
         self._SyncObj__raftCurrentTerm = self.journal.term = 0
 
-    return [(RaftCore, "__init__", init)]
+    return [after(RaftCore, "__init__", init)]
 
 
 @mutant("skip-fsync", "raft", "a member acknowledges entries that it has written but not synced")
@@ -91,29 +88,23 @@ def _acknowledge_before_sync() -> Sequence[Patch]:
 
 @mutant("torn-tail-kept", "raft", "recovery leaves a torn batch in the journal, which hides the batches after it")
 def _torn_tail_kept() -> Sequence[Patch]:
-    original = Journal._recover
-
     def recover(self: Journal, data: bytes) -> None:
-        original(self, data)
         if self._file is not None and self._file.size_bytes < len(data):
             self._file.append(data[self._end :])  # undo the truncation
 
-    return [(Journal, "_recover", recover)]
+    return [after(Journal, "_recover", recover)]
 
 
 @mutant("quorum-of-half", "raft", "half of the members, rounded down, are enough to commit")
 def _quorum_of_half() -> Sequence[Patch]:
-    original = RaftCore.tick
-
     def tick(self: RaftCore) -> None:
-        original(self)
         if self.is_leader and self._peers:
             matched = sorted([self.journal.last_index, *(self.match_index(peer) for peer in self._peers)])
             reached = matched[(len(matched) + 1) // 2]
             if reached > self.commit_index and self.journal.term_at(reached) == self.term:
                 self.commit_to(reached)
 
-    return [(RaftCore, "tick", tick)]
+    return [after(RaftCore, "tick", tick)]
 
 
 @mutant("commit-older-term", "raft", "a follower commits its entries before checking that they match the leader's")
@@ -144,15 +135,12 @@ def _stale_log_elected() -> Sequence[Patch]:
 
 @mutant("truncate-acknowledged", "raft", "recovery removes all entries after the snapshot, even acknowledged ones")
 def _truncate_acknowledged() -> Sequence[Patch]:
-    original = Journal._recover
-
-    def recover(self: Journal, data: bytes) -> None:
-        original(self, data)
+    def recover(self: Journal, *_: object) -> None:
         kept = max(self.first_index, self.snapshot.index if self.snapshot else 0)
         if self.last_index > kept:
             self.truncate(kept + 1)
 
-    return [(Journal, "_recover", recover)]
+    return [after(Journal, "_recover", recover)]
 
 
 @mutant(

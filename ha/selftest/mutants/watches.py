@@ -3,14 +3,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 from ha.model.controlplane.apiserver import watching as api
 from ha.model.etcd.api import KeyValue, WatchBatch, WatchCreateRequest, WatchEvent, WatchResult
 from ha.model.etcd.machine import EtcdMachine
 from ha.model.etcd.watch import Compacted, Watcher, WatchHub
 from ha.model.etcd.watch_stream import Send, WatchStream
-from ha.selftest.mutants import Patch, mutant
+from ha.selftest.mutants import Patch, after, mutant
 
 _MANY_EVENTS = 8
 
@@ -40,14 +40,11 @@ def _watch_events_reordered() -> Sequence[Patch]:
 
 @mutant("watch-event-repeated", "etcd", "a resumed watch starts one revision too early")
 def _watch_event_repeated() -> Sequence[Patch]:
-    original = Watcher.__init__
-
-    def init(self: Watcher, machine: EtcdMachine, request: WatchCreateRequest, wake: Callable[[], None]) -> None:
-        original(self, machine, request, wake)
+    def init(self: Watcher, machine: EtcdMachine, request: WatchCreateRequest, *_: object) -> None:
         if 1 < request.start_revision <= machine.store.revision:
             self._next = max(request.start_revision - 1, machine.store.compact_revision)
 
-    return [(Watcher, "__init__", init)]
+    return [after(Watcher, "__init__", init)]
 
 
 @mutant("previous-as-of-now", "etcd", "prev_kv is the value before the latest revision, not before the event")

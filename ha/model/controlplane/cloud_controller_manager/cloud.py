@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import msgspec
 
+from ha.model.controlplane.manager import Context, Controller
+
 
 class Machine(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """`zone` is a failure domain within the region."""
@@ -27,3 +29,9 @@ class Cloud(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     def provider_id(self, name: str) -> str:
         """Return the permanent identity of a machine, such as ``ha://stacked-3/worker-1``."""
         return f"ha://{self.cluster}/{name}"
+
+
+class CloudController(Controller):
+    def __init__(self, context: Context, cloud: Cloud) -> None:
+        super().__init__(context)
+        self._cloud = cloud

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ha.model.controlplane.cloud_controller_manager.cloud import Cloud
-from ha.model.controlplane.manager import Context, Controller, Key
+from ha.model.controlplane.cloud_controller_manager.cloud import CloudController
+from ha.model.controlplane.manager import Key
 from ha.model.kube.conditions import condition_status
 from ha.model.kube.kinds import NODE, Kind, Object
 from ha.model.kube.meta import is_deleting, labels_of
@@ -17,7 +17,7 @@ from ha.model.kube.taints import UNINITIALIZED, has_taint
 _REGION, _ZONE = "topology.kubernetes.io/region", "topology.kubernetes.io/zone"
 
 
-class NodeController(Controller):
+class NodeController(CloudController):
     """Initializes Nodes.
 
     One write sets the provider's id, the region and the zone, and removes the taint. Then the addresses are set to
@@ -26,10 +26,6 @@ class NodeController(Controller):
 
     kinds = (NODE,)
     workers = 5
-
-    def __init__(self, context: Context, cloud: Cloud) -> None:
-        super().__init__(context)
-        self._cloud = cloud
 
     def keys(self, kind: Kind, old: Object | None, new: Object | None) -> Iterable[Key]:  # noqa: ARG002  (one kind)
         return [("", new["metadata"]["name"])] if new is not None else []
@@ -61,7 +57,7 @@ class NodeController(Controller):
         }
 
 
-class NodeLifecycleController(Controller):
+class NodeLifecycleController(CloudController):
     """Removes a Node that is not ready and whose machine is gone. A silent machine still exists, so its Node stays.
 
     A Node without a `providerID` was created by hand and never had a machine. It stays, although upstream removes it.
@@ -69,10 +65,6 @@ class NodeLifecycleController(Controller):
 
     kinds = (NODE,)
     workers = 1
-
-    def __init__(self, context: Context, cloud: Cloud) -> None:
-        super().__init__(context)
-        self._cloud = cloud
 
     def keys(self, kind: Kind, old: Object | None, new: Object | None) -> Iterable[Key]:  # noqa: ARG002  (one kind)
         return [("", new["metadata"]["name"])] if new is not None and self._is_gone(new) else []

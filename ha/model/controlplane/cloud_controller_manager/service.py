@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ha.model.controlplane.cloud_controller_manager.cloud import Cloud
-from ha.model.controlplane.manager import Context, Controller, Key
+from ha.model.controlplane.cloud_controller_manager.cloud import CloudController
+from ha.model.controlplane.manager import Key
 from ha.model.kube.conditions import condition_status
 from ha.model.kube.kinds import NODE, SERVICE, Kind, Object
 from ha.model.kube.meta import is_deleting, labels_of, object_key
@@ -18,13 +18,9 @@ from ha.model.kube.meta import is_deleting, labels_of, object_key
 _EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
 
 
-class ServiceController(Controller):
+class ServiceController(CloudController):
     kinds = (SERVICE, NODE)
     workers = 1
-
-    def __init__(self, context: Context, cloud: Cloud) -> None:
-        super().__init__(context)
-        self._cloud = cloud
 
     def keys(self, kind: Kind, old: Object | None, new: Object | None) -> Iterable[Key]:
         """Return a changed Service. Return all LoadBalancer Services if the change may affect them."""

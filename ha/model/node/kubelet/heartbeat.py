@@ -18,7 +18,7 @@ import trio
 
 from ha.http import HttpError
 from ha.model.kube.client import KubeClient
-from ha.model.kube.errors import ApiError
+from ha.model.kube.errors import ApiError, Tolerating
 from ha.model.kube.kinds import LEASE, Object
 from ha.model.kube.meta import micro_time
 from ha.model.node.kubelet.config import Config
@@ -104,12 +104,9 @@ class NodeLease:
         self._host.log("node lease not renewed", error=str(error))
 
     async def _get(self) -> Object | None:
-        try:
+        with Tolerating(404):
             return await self._client.get(LEASE, self._name, _NAMESPACE)
-        except ApiError as error:
-            if error.status != 404:
-                raise
-            return None
+        return None
 
     def _body(self, lease: Object | None) -> Object:
         meta = dict(lease["metadata"]) if lease is not None else {"name": self._name, "namespace": _NAMESPACE}

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from ha.http import HttpError
 from ha.model.kube.client import KubeClient
-from ha.model.kube.errors import ApiError
+from ha.model.kube.errors import ApiError, Tolerating
 from ha.model.kube.informer import Informer
 from ha.model.kube.kinds import POD, Object
 from ha.model.kube.workqueue import Key, WorkQueue, run_worker
@@ -59,11 +59,8 @@ class MirrorPods:
             return  # the deletion triggers the next sync
         if static is None:
             return
-        try:
+        with Tolerating(409):  # it exists, and the watch will show it
             await self._client.create(POD, _mirror_of(static, self._node()))
-        except ApiError as error:
-            if error.status != 409:  # it exists, and the watch will show it
-                raise
 
 
 def _is_current(mirror: Object, static: Object) -> bool:

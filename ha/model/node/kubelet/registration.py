@@ -13,7 +13,7 @@ import ha
 from ha.http import HttpError
 from ha.model.kube.client import KubeClient
 from ha.model.kube.conditions import condition, with_condition
-from ha.model.kube.errors import ApiError
+from ha.model.kube.errors import ApiError, Tolerating
 from ha.model.kube.kinds import NODE, Object
 from ha.model.kube.meta import timestamp
 from ha.model.kube.quantity import canonical_quantity
@@ -79,11 +79,8 @@ class NodeRegistration:
         self.registered.set()
 
     async def _get_or_create(self, *, resource_version: str | None) -> Object:
-        try:
+        with Tolerating(404):
             return await self._client.get(NODE, self._config.node_name, resource_version=resource_version)
-        except ApiError as error:
-            if error.status != 404:
-                raise
         node = self._new_node()
         try:
             created = await self._client.create(NODE, node)

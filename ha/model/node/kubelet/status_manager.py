@@ -14,7 +14,7 @@ import trio
 
 from ha.http import HttpError
 from ha.model.kube.client import KubeClient
-from ha.model.kube.errors import ApiError
+from ha.model.kube.errors import ApiError, Tolerating
 from ha.model.kube.informer import Informer
 from ha.model.kube.kinds import POD, Object
 from ha.model.kube.meta import object_key
@@ -96,22 +96,16 @@ class StatusManager:
 
     async def _patch(self, key: Key, uid: str, status: Object) -> None:
         namespace, name = key
-        try:
+        with Tolerating(404):
             patch = {"metadata": {"uid": uid}, "status": status}
             await self._client.patch(POD, name, namespace, patch, subresource="status")
-        except ApiError as error:
-            if error.status != 404:
-                raise
 
 
 async def delete_pod(client: KubeClient, pod: Object) -> None:
     """Remove a pod from the API unless it is gone or a new pod took its name."""
     meta = pod["metadata"]
-    try:
+    with Tolerating(404, 409):
         await client.delete(POD, meta["name"], meta["namespace"], uid=meta["uid"], grace_period_s=0)
-    except ApiError as error:
-        if error.status not in (404, 409):
-            raise
 
 
 def _with_foreign_conditions(status: Object, pod: Object) -> Object:
