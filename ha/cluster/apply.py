@@ -13,7 +13,7 @@ import trio
 from ha.http import HttpError
 from ha.model.kube.client import KubeClient
 from ha.model.kube.conditions import condition, condition_status
-from ha.model.kube.errors import ApiError
+from ha.model.kube.errors import ApiError, Tolerating
 from ha.model.kube.kinds import Kind, Object
 from ha.spec.kubernetes.manifests import Manifest
 from ha.spec.problems import SpecError, nearest
@@ -71,12 +71,9 @@ async def _attempt(client: KubeClient, kinds: dict[tuple[str, str], Kind], obj: 
 
 async def _find_kind(client: KubeClient, api_version: str, name: str) -> Kind:
     """Raises ApiError and HttpError."""
-    try:
+    served = {}
+    with Tolerating(404):
         served = {kind.kind: kind for kind in await client.discover(api_version)}
-    except ApiError as error:
-        if error.status != 404:
-            raise
-        served = {}
     if name not in served:
         near = nearest(name, served)
         advice = f"did you mean {near!r}?" if near else f"check apiVersion, or add its {_DEFINITION}"

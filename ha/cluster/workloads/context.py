@@ -57,16 +57,18 @@ class ClusterContext(Context):
         return self.server
 
 
-async def for_each(clients: Sequence[C], work: Callable[[C], Awaitable[None]]) -> None:
-    """Run `work` for all clients concurrently, then disconnect them."""
+async def for_each(clients: Sequence[C], work: Callable[[C], Awaitable[str | None]]) -> str | None:
+    """Run `work` for all clients concurrently, then disconnect them. Return the earliest error of `work`."""
+    errors: list[str | None] = []
 
     async def one(client: C) -> None:
         try:
-            await work(client)
+            errors.append(await work(client))
         finally:
             await client.disconnect()
 
     await gather(one, clients)
+    return next(filter(None, errors), None)
 
 
 async def take_turns(

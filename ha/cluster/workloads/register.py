@@ -28,17 +28,15 @@ class Register(ApiDriver):
 
     async def set_up(self) -> None:
         """Create every key. After a creation with an unknown outcome, the next attempt has another value."""
-        errors: list[str] = []
 
-        async def work(client: ApiClient) -> None:
+        async def work(client: ApiClient) -> str | None:
             error = await retry(client, client.ensure_namespace, patience_s=self._context.patience_s)
             for key in share(self._keys, client, self._clients):
                 error = error or await retry(client, partial(_create, client, key), patience_s=self._context.patience_s)
-            errors.extend([error] if error else [])
+            return error
 
-        await for_each(self._clients, work)
-        if errors:
-            raise NotSetUpError(f"workload {self._context.name}: {errors[0]}")
+        if error := await for_each(self._clients, work):
+            raise NotSetUpError(f"workload {self._context.name}: {error}")
 
     async def _turn(self, client: ApiClient) -> None:
         type_, key, expected = _choose(client.random, self._keys, self._seen.get(client))

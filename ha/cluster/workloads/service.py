@@ -59,7 +59,7 @@ class Service(Driver):
 
     async def set_up(self) -> None:
         """Wait until the Pods are ready and every node forwards to them."""
-        context, errors = self._context, []
+        context = self._context
         api = PodClient(context)
 
         async def deploy() -> int:
@@ -71,16 +71,15 @@ class Service(Driver):
         await api.aclose()
         nodes = [Address(address, port) for address in context.pod_nodes]
 
-        async def wait_forwarding(client: ServiceClient) -> None:
+        async def wait_forwarding(client: ServiceClient) -> str | None:
             async def attempt() -> str | None:
                 return (await client.get()).error
 
-            error = await retry(client, attempt, patience_s=context.patience_s)
-            errors.extend([error] if error else [])
+            return await retry(client, attempt, patience_s=context.patience_s)
 
-        await for_each([ServiceClient(context, number, [node]) for number, node in enumerate(nodes)], wait_forwarding)
-        if errors:
-            raise NotSetUpError(f"workload {context.name}: {errors[0]}")
+        probes = [ServiceClient(context, number, [node]) for number, node in enumerate(nodes)]
+        if error := await for_each(probes, wait_forwarding):
+            raise NotSetUpError(f"workload {context.name}: {error}")
         for number in range(context.spec.clients):
             first = number % len(nodes)
             self._clients.append(ServiceClient(context, number, [*nodes[first:], *nodes[:first]]))

@@ -49,18 +49,16 @@ class Store(StoreDriver):
 
     async def set_up(self) -> None:
         """Put every key. After a put with an unknown outcome, the next attempt has another value."""
-        errors: list[str] = []
 
-        async def work(client: StoreClient) -> None:
+        async def work(client: StoreClient) -> str | None:
             for key in share(self._keys, client, self._clients):
                 error = await retry(client, partial(_put, client, key), patience_s=self._context.patience_s)
                 if error:
-                    errors.append(error)
-                    return
+                    return error
+            return None
 
-        await for_each(self._clients, work)
-        if errors:
-            raise NotSetUpError(f"workload {self._context.name}: {errors[0]}")
+        if error := await for_each(self._clients, work):
+            raise NotSetUpError(f"workload {self._context.name}: {error}")
 
 
 async def _put(client: StoreClient, key: str) -> str | None:

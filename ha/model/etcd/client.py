@@ -73,7 +73,7 @@ from ha.model.etcd.errors import (
     UNAVAILABLE,
     EtcdTimeoutError,
     EtcdUnavailableError,
-    make_error,
+    error_of,
 )
 from ha.model.etcd.responses import (
     AlarmResponse,
@@ -183,7 +183,7 @@ class EtcdClient:
         response = await self._call(KeepAliveLine, "/v3/lease/keepalive", {"ID": lease}, idempotent=True)
         ttl_s = response.result.ttl
         if ttl_s <= 0:
-            raise make_error(LEASE_NOT_FOUND.code, LEASE_NOT_FOUND.message)
+            raise error_of(LEASE_NOT_FOUND)
         return ttl_s
 
     async def lease_revoke(self, lease: int) -> int:

@@ -30,7 +30,7 @@ from ha.model.etcd.api import (
     MoveLeaderRequest,
     RangeRequest,
 )
-from ha.model.etcd.errors import EtcdError, make_error
+from ha.model.etcd.errors import error_of
 from ha.model.etcd.wire import Encoder, MalformedError, decode
 from ha.model.raft import (
     Change,
@@ -128,7 +128,7 @@ class ClusterApi:
     def reject_on_learner(self, request: object = None) -> None:
         """Raise EtcdError on a learner, unless the request is a serializable read."""
         if self.is_learner and not (isinstance(request, RangeRequest) and request.serializable):
-            raise _error(errors.NOT_FOR_LEARNER)
+            raise error_of(errors.NOT_FOR_LEARNER)
 
     async def publish(self, name: str, client_url: str) -> None:
         """Enter this member's name and client URL in the member list, unless they are there."""
@@ -158,7 +158,7 @@ class ClusterApi:
         if not add.is_learner and len(voters) > 1:  # a single member could never grow otherwise
             self._require_started([*voters, server])
         if self._is_strict and not all(map(self._is_healthy, voters)):
-            raise _error(errors.UNHEALTHY)
+            raise error_of(errors.UNHEALTHY)
         return self._respond(await self._change(Change("add", server)), member=_describe(server))
 
     async def _remove(self, request: Request) -> Response:
@@ -170,16 +170,16 @@ class ClusterApi:
             is_up = server.name == self._origin.name or connected_s(server.name) is not None
             active = sum(map(self._is_healthy, voters))
             if self._is_strict and is_up and active - 1 < 1 + (len(voters) - 1) // 2:
-                raise _error(errors.UNHEALTHY)
+                raise error_of(errors.UNHEALTHY)
         return self._respond(await self._change(Change("remove", server)))
 
     async def _promote(self, request: Request) -> Response:
         self._changeable()
         server = self._find(_decode(MemberRequest, request).id)
         if server.suffrage != "learner":
-            raise _error(errors.NOT_A_LEARNER)
+            raise error_of(errors.NOT_A_LEARNER)
         if not server.has_started:
-            raise _error(errors.LEARNER_NOT_READY)
+            raise error_of(errors.LEARNER_NOT_READY)
         self._require_started([*self._voters(), server])
         return self._respond(await self._change(Change("promote", server)))
 
@@ -193,28 +193,28 @@ class ClusterApi:
     async def _move_leader(self, request: Request) -> Response:
         replica, target_id = self._changeable(), _decode(MoveLeaderRequest, request).target_id
         if replica.status.role != "leader":
-            raise _error(errors.NOT_LEADER)
+            raise error_of(errors.NOT_LEADER)
         successor = next((voter for voter in self._voters() if voter.id == target_id), None)
         if successor is None:
-            raise _error(errors.BAD_TRANSFEREE)
+            raise error_of(errors.BAD_TRANSFEREE)
         try:
             await replica.transfer_leadership(successor.name)
         except RaftError as error:
-            raise _error(errors.TRANSFER_TIMEOUT) from error
+            raise error_of(errors.TRANSFER_TIMEOUT) from error
         return Response(200, b"{}")
 
     # Checks
 
     def _changeable(self) -> Replica:
         if self._replica is None:
-            raise _error(_STATIC)
+            raise error_of(_STATIC)
         return self._replica
 
     def _find(self, server_id: int) -> Server:
         for server in self._configuration.servers:
             if server.id == server_id:
                 return server
-        raise _error(errors.MEMBER_NOT_FOUND)
+        raise error_of(errors.MEMBER_NOT_FOUND)
 
     def _voters(self) -> list[Server]:
         return [server for server in self._configuration.servers if server.suffrage != "learner"]
@@ -222,7 +222,7 @@ class ClusterApi:
     def _require_started(self, voters: Sequence[Server]) -> None:
         """Refuse a change if the members that have ever started are no majority of the new voters."""
         if self._is_strict and 2 * sum(voter.has_started for voter in voters) <= len(voters):
-            raise _error(errors.NOT_ENOUGH_STARTED)
+            raise error_of(errors.NOT_ENOUGH_STARTED)
 
     def _is_healthy(self, server: Server) -> bool:
         connected_s = self._changeable().membership.connected_s(server.name) or 0.0
@@ -232,9 +232,9 @@ class ClusterApi:
         try:
             return await self._changeable().membership.change(change)
         except ChangeRefusedError as error:
-            raise _error(_OBJECTIONS[error.objection]) from error
+            raise error_of(_OBJECTIONS[error.objection]) from error
         except RaftError as error:
-            raise _error(errors.TIMEOUT) from error
+            raise error_of(errors.TIMEOUT) from error
 
     def _respond(self, configuration: Configuration, **fields: object) -> Response:
         fields["members"] = [_describe(server) for server in configuration.servers]
@@ -255,15 +255,15 @@ def _describe(server: Server) -> dict[str, object]:
 def _peer_address(urls: Sequence[str]) -> str:
     """Return ``ip:port``. Raises EtcdError."""
     if len(urls) > 1:
-        raise _error(_ONE_URL)
+        raise error_of(_ONE_URL)
     scheme, _, rest = "".join(urls).partition("://")
     try:
         address = Address.parse(rest)
         IPv4Address(address.ip)
     except ValueError as error:
-        raise _error(errors.BAD_MEMBER_URLS) from error
+        raise error_of(errors.BAD_MEMBER_URLS) from error
     if scheme not in ("http", "https"):
-        raise _error(errors.BAD_MEMBER_URLS)
+        raise error_of(errors.BAD_MEMBER_URLS)
     return str(address)
 
 
@@ -273,7 +273,3 @@ def _decode(kind: type[_RequestT], request: Request) -> _RequestT:
         return msgspec.json.decode(request.body or b"{}", type=kind, strict=False)
     except msgspec.MsgspecError as error:
         raise MalformedError(str(error)) from error
-
-
-def _error(status: GrpcStatus) -> EtcdError:
-    return make_error(status.code, status.message)

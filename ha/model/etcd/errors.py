@@ -97,6 +97,10 @@ class FutureRevisionError(EtcdError):
     """The requested revision does not exist yet."""
 
 
+def error_of(status: GrpcStatus) -> EtcdError:
+    return make_error(status.code, status.message)
+
+
 def make_error(code: int, message: str) -> EtcdError:
     """Return the exception for an error response."""
     if message == UNHEALTHY.message:

@@ -53,6 +53,7 @@ from ha.model.etcd.errors import (
     TOO_MANY_REQUESTS,
     UNIMPLEMENTED,
     EtcdError,
+    error_of,
     make_error,
 )
 from ha.model.etcd.lessor import Lessor
@@ -158,7 +159,7 @@ class EtcdService:
     def require_leader(self) -> None:
         """Reject a request with the metadata ``hasleader`` if this member knows no leader."""
         if not self._replica.knows_leader:
-            raise _error(NO_LEADER)
+            raise error_of(NO_LEADER)
 
     def streams_end_at_s(self) -> float:
         """Return when streams that require a leader end, unless one is elected.
@@ -225,9 +226,9 @@ class EtcdService:
     def hash_kv(self, revision: int) -> int:
         """Return the CRC-32 of this member's keys at a revision (0: the current one)."""
         if revision > self.revision:
-            raise _error(FUTURE_REVISION)
+            raise error_of(FUTURE_REVISION)
         if 0 < revision < self.machine.store.compact_revision:
-            raise _error(COMPACTED)
+            raise error_of(COMPACTED)
         return self.machine.store.hash(revision)
 
     # Leases
@@ -235,7 +236,7 @@ class EtcdService:
     async def lease_grant(self, request: LeaseGrantRequest) -> LeaseGrantResult:
         """Grant a lease. Its TTL is raised to the minimum that outlasts an election."""
         if request.ttl > MAX_TTL_S:
-            raise _error(LEASE_TTL_TOO_LARGE)
+            raise error_of(LEASE_TTL_TOO_LARGE)
         lease = request.id or self._random.getrandbits(62) + 1
         ttl_s = max(request.ttl, self._lease_ttl_min_s)
         return _expect(await self._propose(LeaseGrantRequest(ttl_s, lease)), LeaseGrantResult)
@@ -300,7 +301,7 @@ class EtcdService:
             else:
                 await self._replica.read_barrier()
         except RaftError as error:
-            raise _error(_status_of(error)) from error
+            raise error_of(_status_of(error)) from error
 
     async def _propose(self, request: Request) -> CommandResult:
         _raise_if(await self._check_quota(request))
@@ -310,13 +311,13 @@ class EtcdService:
             return cast(CommandResult, await self._replica.propose(encode(request)))
         except RaftError as error:
             self.proposals_failed += 1
-            raise _error(_status_of(error)) from error
+            raise error_of(_status_of(error)) from error
         finally:
             self.proposals_pending -= 1
 
     def _reject_if_leaderless(self) -> None:
         if self.is_hardened and self.leaderless_s() > 2 * self._election_s:
-            raise _error(NO_LEADER)
+            raise error_of(NO_LEADER)
 
     # Leadership and lease expiry
 
@@ -393,28 +394,24 @@ class EtcdService:
         with trio.move_on_after(self._timeout_s):
             while self.lessor.term is None or not self._is_leader_in(self.lessor.term):
                 if self.status.role != "leader":
-                    raise _error(NO_LEADER)
+                    raise error_of(NO_LEADER)
                 await self._promotion.park()
             return
-        raise _error(TIMEOUT)
+        raise error_of(TIMEOUT)
 
     def _wake(self) -> None:
         self._woken.set()
         self._promotion.unpark_all()
 
 
-def _error(status: GrpcStatus) -> EtcdError:
-    return make_error(status.code, status.message)
-
-
 def _raise_if(error: GrpcStatus | None) -> None:
     if error is not None:
-        raise _error(error)
+        raise error_of(error)
 
 
 def _expect(result: CommandResult, kind: type[_ResultT]) -> _ResultT:
     if isinstance(result, GrpcStatus):
-        raise _error(result)
+        raise error_of(result)
     assert isinstance(result, kind), f"unexpected result {result!r}"
     return result
 

@@ -21,7 +21,7 @@ import msgspec
 import trio
 
 from ha.model.etcd.api import WatchBatch, WatchCreateRequest, WatchEvent, WatchRequest, WatchResult
-from ha.model.etcd.errors import NO_LEADER, make_error
+from ha.model.etcd.errors import NO_LEADER, error_of
 from ha.model.etcd.service import LEADERLESS_ELECTIONS, EtcdService
 from ha.model.etcd.watch import Compacted, Watcher, WatchHub
 
@@ -72,7 +72,7 @@ class WatchStream:
             while self._watchers or self._more_requests:
                 await self._deliver(send)
                 if self._require_leader and self._has_lost_leader():
-                    raise make_error(NO_LEADER.code, NO_LEADER.message)
+                    raise error_of(NO_LEADER)
                 with trio.move_on_at(self._next_deadline_s()):
                     await self._woken.wait()
                 self._woken = trio.Event()

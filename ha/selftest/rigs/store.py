@@ -29,7 +29,7 @@ from ha.model.etcd.api import (
     request_ops,
 )
 from ha.model.etcd.commands import Request, encode
-from ha.model.etcd.errors import COMPACTED, CompactedError, EtcdTimeoutError, EtcdUnavailableError, make_error
+from ha.model.etcd.errors import COMPACTED, CompactedError, EtcdTimeoutError, EtcdUnavailableError, error_of
 from ha.model.etcd.machine import EtcdMachine
 from ha.model.etcd.watch import Compacted, WatchHub
 
@@ -65,7 +65,7 @@ class FakeEtcd:
         if self.read_delay_s:
             await trio.sleep(self.read_delay_s)
         if isinstance(result, GrpcStatus):
-            raise make_error(result.code, result.message)
+            raise error_of(result)
         return result
 
     async def txn(self, compare: Sequence[Compare], success: Sequence[Op], failure: Sequence[Op] = ()) -> TxnResult:
@@ -119,7 +119,7 @@ class FakeEtcd:
             self.lose_next_response = False
             raise EtcdTimeoutError(4, "context deadline exceeded", definite=False)
         if isinstance(result, GrpcStatus):
-            raise make_error(result.code, result.message)
+            raise error_of(result)
         return result
 
     async def _reach(self) -> None:
