@@ -11,11 +11,16 @@ from ha.world.real.etcd_restore import require_restore_tool
 from ha.world.real.requirements import require_programs
 from ha.world.real.sandbox import require_sandbox
 
+SYSTEMS: dict[str, tuple[str, str | None]] = {
+    "kubernetes": ("ha.cluster.system:KUBERNETES", None),
+    "custom": ("ha.custom.system:CUSTOM", "ha.custom.clients:check_client"),
+}
+"""The `System`, and a function that checks this machine for it. That takes `Rules.fields` and the path of the file."""
+
 
 def system_of(topology: Topology) -> System:
-    """Return Kubernetes, or the system that runs a user's file. Imports only that one."""
-    name = "ha.cluster.system:KUBERNETES" if topology.system is None else "ha.custom.system:CUSTOM"
-    system: System = resolve_name(name)
+    """Imports only this system."""
+    system: System = resolve_name(SYSTEMS[topology.system_name][0])
     return system
 
 
@@ -24,10 +29,8 @@ def require_runnable(topology: Topology, path: Path | str, experiment: Experimen
 
     With an experiment, also check the tools and the sandbox of its steps.
     """
-    if topology.system is not None:
-        from ha.custom.clients import check_client  # noqa: PLC0415  (Kubernetes does not need it)
-
-        check_client(topology.system, path)
+    if check := SYSTEMS[topology.system_name][1]:
+        resolve_name(check)(topology.rules.fields(), path)
     located = require_programs(topology, path)
     if experiment is not None:
         require_restore_tool(located, experiment, path)

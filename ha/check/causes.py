@@ -30,11 +30,11 @@ from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.history import ComponentExit, FaultEvent, Operation, PhaseEvent, StepEvent
 from ha.history.result import DegradedWindow, FaultRecord, NodeRecord, Run, Window
 from ha.spec.faults import INSTANT, OF_PROCESSES
+from ha.spec.systems import rules_of
 from ha.spec.vocabulary import CLIENTS
 
 _CALM_S = 0.25
 """Clients have recovered if a request succeeds promptly this long after the last one that did not."""
-_API_PATH = ("etcd", "kube-apiserver", "load-balancer", "virtual-ip")
 
 
 def is_crash(fault: FaultRecord | FaultEvent) -> bool:
@@ -53,8 +53,8 @@ def in_force(fault: FaultRecord) -> Window:
 
 
 def measured_operations(run: Run) -> list[Operation]:
-    """Return the operations that count for availability: all but those that followers of a user's system refused."""
-    if run.result.system is None:
+    """Return the operations that count for availability: all but those that healthy followers refused."""
+    if not rules_of(run.result.system_name).followers_refuse:
         return run.operations
     ends_s = [one.at_s for one in run.events if isinstance(one, PhaseEvent) and one.phase == "recovery"]
     return without_refusals(run.operations, min([inf, *ends_s, *(fault.injected_s for fault in run.result.faults)]))
@@ -63,16 +63,16 @@ def measured_operations(run: Run) -> list[Operation]:
 def causes(run: Run, group: str, window: Window) -> list[FaultRecord]:
     """Return the faults that the evidence connects with a window of failed or slow requests, in order."""
     requests = sorted((one for one in measured_operations(run) if group_of(one) == group), key=due_s)
-    # Which nodes a user's system needs is unknown: any fault may affect it, and none is sufficient.
-    is_known = run.result.system is None
-    nodes, path = run.result.nodes, _path(group, requests) if is_known else ()
+    # If the components that a system needs are unknown, any fault may affect it, and none is sufficient.
+    needed = rules_of(run.result.system_name).request_path
+    nodes, path = run.result.nodes, _path(group, requests, needed)
     faults = [fault for fault in run.result.faults if fault.nodes and (not path or _touches(fault, path, nodes))]
     voting = nodes_at(nodes, run.events, window.start_s + window.length_s / 2)
-    degraded = None if is_known else run.result.degradation.get(group)
+    degraded = None if needed else run.result.degradation.get(group)
     slow_s = (degraded.slow_s if degraded else None) or floor_s(group)
     triggers = [fault for fault in faults if _is_trigger(fault, window, requests, slow_s)]
     during = Window(window.start_s, window.end_s - min(FLOOR_S, window.length_s / 2))
-    sufficient = _sufficient(faults, during, path or _API_PATH, voting) if is_known and group != "service" else []
+    sufficient = _sufficient(faults, during, path or needed, voting) if needed and group != "service" else []
     found, spans = [fault for fault, _ in sufficient], {span for _, span in sufficient}
     is_explained = bool(spans) and 2 * sum(span.length_s for span in spans) >= window.length_s
     if _has_other_cause(run, group, window):
@@ -114,8 +114,8 @@ def _has_other_cause(run: Run, group: str, window: Window) -> bool:
 
 
 def exits_during(run: Run, window: Window) -> list[ComponentExit]:
-    """Return the unplanned exits of a user's programs during a window, or just before it."""
-    if run.result.system is None:
+    """Return the unplanned exits during a window or just before it, if any component may have caused it."""
+    if rules_of(run.result.system_name).request_path:
         return []
     ends = unplanned(run.events, [*run.result.faults, *steps_as_faults(run.events)], run.result.nodes)
     return [end for end in ends if window.start_s - _CALM_S <= end.at_s <= window.end_s]
@@ -145,11 +145,11 @@ def _is_bad(request: Operation, slow_s: float) -> bool:
     return is_failed(request) or ended_s(request) - due_s(request) > slow_s
 
 
-def _path(group: str, requests: Sequence[Operation]) -> Sequence[str]:
+def _path(group: str, requests: Sequence[Operation], needed: Sequence[str]) -> Sequence[str]:
     """Return the components that serve the requests. Empty: any component may matter."""
-    if group not in ("write", "read", "cached-read"):
+    if not needed or group not in ("write", "read", "cached-read"):
         return ()
-    return ("etcd",) if requests and all(request.store is not None for request in requests) else _API_PATH
+    return ("etcd",) if requests and all(request.store is not None for request in requests) else needed
 
 
 def _touches(fault: FaultRecord, components: Collection[str], nodes: Sequence[NodeRecord]) -> bool:

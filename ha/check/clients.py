@@ -17,7 +17,6 @@ from ha.check.degradation import degradation
 from ha.history import Operation
 from ha.history.result import ClientFigures, Unavailability
 from ha.spec import Scenario
-from ha.spec.workload_kinds import WORKLOADS
 from ha.spec.workloads import by_name
 
 _PAUSES_MAX = 5
@@ -26,8 +25,8 @@ _PAUSES_MAX = 5
 
 def by_connection(scenario: Scenario, operations: Iterable[Operation]) -> dict[str, list[Operation]]:
     """Return the operations of API clients by their kind: ``kept`` or ``fresh``."""
-    workloads = by_name(scenario.experiment.workloads) if scenario.topology.system is None else {}
-    kinds = {name: one.connection for name, one in workloads.items() if "connection" in WORKLOADS[one.type].fields}
+    workloads = by_name(scenario.experiment.workloads)
+    kinds = {name: kind for name, one in workloads.items() if (kind := scenario.topology.rules.connection(one))}
     found: dict[str, list[Operation]] = {kind: [] for kind in kinds.values()}
     for operation in operations:
         if operation.workload in kinds:

@@ -67,7 +67,6 @@ from ha.history import (
 )
 from ha.history.result import NodeRecord, Recovery, Window
 from ha.spec import PHASES, Scenario
-from ha.spec.custom.polling import LEADER_PERIOD_S, pause_s
 from ha.spec.faults import INSTANT
 
 _EFFECT_S = 1.0
@@ -152,10 +151,8 @@ class _Injection(NamedTuple):
         """Return the pause between two polls of the leader or the load balancer."""
         if self.scenario is None:
             return 0.0
-        poll_s, system, leader = self.scenario.experiment.observe_s, self.scenario.topology.system, _hit_leader(self)
-        if system is None or leader is None:
-            return poll_s
-        return pause_s(system.roles[leader.role].leader, max(poll_s, LEADER_PERIOD_S))
+        poll_s, leader = self.scenario.experiment.observe_s, _hit_leader(self)
+        return poll_s if leader is None else self.scenario.topology.rules.leader_pause_s(leader.role, poll_s)
 
     def hits(self, component: str) -> list[str]:
         """The nodes on which the fault hits a component."""
@@ -212,11 +209,11 @@ def _without_deposed(injection: _Injection) -> _Injection:
 
     Clients that find the leader themselves belong to no side. Their writes do not count if they were rolled back.
     """
-    system = injection.scenario.topology.system if injection.scenario else None
+    servers = injection.scenario.topology.rules.servers() if injection.scenario else ()
     leader = _hit_leader(injection)
-    if system is None or leader is None or not injection.fault.links:
+    if not servers or leader is None or not injection.fault.links:
         return injection
-    servers, deposed, undone_s = system.names(system.client_role), injection.hits(leader.role), injection.undone_s()
+    deposed, undone_s = injection.hits(leader.role), injection.undone_s()
     clients = {one.client for one in injection.writes if servers[one.client % len(servers)] in deposed}
     if all(one.client in clients for one in injection.writes):
         clients = set()  # no client could observe the other side

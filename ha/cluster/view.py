@@ -18,7 +18,7 @@ from ha.model.etcd.errors import EtcdError
 from ha.model.kube.client import KubeClient
 from ha.model.kube.errors import ApiError
 from ha.model.kube.kinds import LEASE
-from ha.spec.targets import Targets, cluster_selectors
+from ha.spec.targets import Targets
 from ha.system import NoLeaderSeenError
 from ha.world import Address, Host, World
 
@@ -183,7 +183,7 @@ class View:
         return [node for node in found if node in self._plan.members] if select in _OF_MEMBERS else found
 
     async def _select_nodes(self, select: str) -> list[str]:
-        return await Targets(self._plan.nodes, cluster_selectors(self._plan.topology)).select(select, self._leader)
+        return await Targets(self._plan.nodes, self._plan.topology.rules.selectors()).select(select, self._leader)
 
     async def _leader(self, component: str) -> str:
         if component in ("load-balancer", "virtual-ip"):

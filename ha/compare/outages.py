@@ -30,8 +30,9 @@ from ha.history import LeaderClaim, MemberSample, Operation, PhaseEvent, StepEve
 from ha.history.comparison import KEPT_WRITE, FailureRun, GroupOutage, RepairCost
 from ha.history.result import Degradation, DegradedWindow, FaultRecord, Run, Window
 from ha.spec import Fault, Scenario, Topology
-from ha.spec.comparison import POD_GROUPS, SettlingExperiment, kept_takeover_s, slow_s, takeover_s
+from ha.spec.comparison import POD_GROUPS, SettlingExperiment, slow_s, takeover_s
 from ha.spec.faults import INSTANT
+from ha.spec.kubernetes.comparison import kept_takeover_s
 
 _W = TypeVar("_W", Window, DegradedWindow)
 _DIGITS = 4

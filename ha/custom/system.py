@@ -37,6 +37,8 @@ _STARTS_WHILE_OTHERS_START = 20
 class _Shell:
     """See `ha.system.protocols.Shell`."""
 
+    is_ordinary_user = True
+
     def __init__(self, scopes: Mapping[str, Scope]) -> None:
         self._scopes = scopes
 

@@ -12,9 +12,10 @@ from ha.custom.probes import ProbeResult, run_probe
 from ha.custom.supervisor import SystemSupervisor
 from ha.history import LeaderClaim, NodeReady
 from ha.spec.custom.polling import LEADER_PERIOD_S, READY_PERIOD_S, pause_s
+from ha.spec.custom.rules import system_selectors
 from ha.spec.custom.system import Probe, SystemSpec
 from ha.spec.custom.templates import Scope
-from ha.spec.targets import Targets, system_selectors
+from ha.spec.targets import Targets
 from ha.system import EventLog, NoLeaderSeenError
 from ha.world import Host
 

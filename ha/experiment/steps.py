@@ -24,7 +24,7 @@ from ha.history import StepBegin, StepEvent, StepOutcome
 from ha.spec import Experiment, Step, Target, Topology
 from ha.spec.durations import format_duration
 from ha.spec.steps import NEW, NO_EFFECT, STEP_KINDS, target_of
-from ha.spec.targets import NODE_NAME, new_node
+from ha.spec.targets import new_node
 from ha.system import EventLog, NoLeaderSeenError, NotReadyError, Running, StepCall, StepFailedError
 from ha.system.protocols import Machine, MachineShell, Restore
 from ha.world import Evidence, Host, NotAttestedError, Random
@@ -210,7 +210,7 @@ class StepRunner:
             return on[:1] if step.step == "run" else []
         if STEP_KINDS[step.step].adds and target.select == NEW:
             return [Victim(new_node(self._topology, step, nodes))]
-        if self._topology.system is None and NODE_NAME.fullmatch(target.select):
+        if self._topology.rules.can_add(target.select):
             if STEP_KINDS[step.step].adds:
                 return [Victim(target.select)]  # the cluster may not know the machine yet
             if target.select not in nodes:

@@ -11,7 +11,8 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from ha.history import Event, Operation, Outcome, Rollback
-from ha.spec import Checker, Topology
+from ha.spec import Checker
+from ha.spec.custom.system import SystemRecord as SystemRecord  # noqa: PLC0414  (a part of this schema)
 from ha.spec.model import name_of_system
 
 Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
@@ -325,34 +326,6 @@ class NodeRecord(msgspec.Struct, frozen=True, kw_only=True):
     components: list[str]
 
 
-class SystemRecord(msgspec.Struct, frozen=True, kw_only=True):
-    """What reports need to know about a user's system."""
-
-    promises: list[str]
-    client: str
-    """The type of its clients."""
-    client_role: str
-    """The role that they connect to."""
-    leader_role: str | None
-    """The role of the target ``leader``. None: no role has a leader."""
-    timeout_s: float
-    """Of the slowest leader probe. A claim to lead may be outdated for this long."""
-
-    @classmethod
-    def of(cls, topology: Topology) -> SystemRecord | None:
-        """Return None for Kubernetes."""
-        spec = topology.system
-        if spec is None:
-            return None
-        return cls(
-            promises=list(spec.promises),
-            client=spec.client.type,
-            client_role=spec.client_role,
-            leader_role=spec.leader_role,
-            timeout_s=max((spec.probe_timeout_s(one.leader) for one in spec.roles.values() if one.leader), default=0.0),
-        )
-
-
 class Machine(msgspec.Struct, frozen=True, kw_only=True):
     """The machine of the run."""
 
@@ -425,7 +398,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     behaviour: str | None = None
     """``upstream`` or ``hardened``. None in results of releases whose model was always hardened."""
     system: SystemRecord | None = None
-    """Set for a user's system, to which `engine`, `timings` and `behaviour` do not apply. None: Kubernetes."""
+    """Set for a user's system, to which `engine`, `timings` and `behaviour` do not apply."""
     other_system: str | msgspec.UnsetType = msgspec.UNSET
     """As in `Topology`."""
     mutant: str | None = None

@@ -13,10 +13,10 @@ from ha.spec.custom.file import SystemFile
 from ha.spec.custom.rules import NODES_MAX, UNSUPPORTED_FAULTS
 from ha.spec.custom.system import CLIENT_OPTIONS, CLIENT_PORTS, CLIENT_WORKLOADS, PROMISES
 from ha.spec.custom.templates import PLACEHOLDERS
+from ha.spec.kubernetes.targets import LEADERS
 from ha.spec.load import API_VERSION
 from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, ScenarioFile, Topology
-from ha.spec.targets import LEADERS
 from ha.spec.timings import PRESETS, Timings
 from ha.spec.types import describe_type, fields_of, is_duration, struct_or_name, unwrap
 from ha.spec.vocabulary import ROLES, MutantName

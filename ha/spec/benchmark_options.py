@@ -10,7 +10,6 @@ import msgspec
 from ha.spec import rules
 from ha.spec.benchmarks import Benchmark, MeasureName, below
 from ha.spec.comparison import Comparison
-from ha.spec.custom.rules import refuse_options
 from ha.spec.document import Document
 from ha.spec.limits import check_benchmark
 from ha.spec.model import Topology
@@ -49,7 +48,7 @@ def with_options(document: Document, options: Mapping[str, Any], **fields: objec
     for field, name in spec.references().items():
         written = document.references[field].spec  # it still has its TLS, which a real API server needs
         assert isinstance(written, Topology)
-        refuse_options(written.system, options, str(document.references[field].path))
+        written.rules.check_options(options, str(document.references[field].path))
         topology = override_topology(written, **options)
         topologies[name] = topology if spec.uses_tls else without_tls(topology)
     implied = {"engine": "etcd", "timings": "upstream"} if options.get("real") else {}

@@ -18,12 +18,12 @@ from typing import Any, Final, TypeAlias, TypeVar
 import msgspec
 from msgspec import inspect
 
-from ha.spec.custom.system import SystemSpec
 from ha.spec.durations import parse_duration
 from ha.spec.model import Target, Topology
 from ha.spec.parse import Mapping, Node, Scalar, Sequence
 from ha.spec.problems import ROOT, Problems, join, nearest
 from ha.spec.schedule import FOREVER
+from ha.spec.systems import RULES, rules_of
 from ha.spec.timings import PRESETS, Timings
 from ha.spec.types import (
     describe_type,
@@ -67,9 +67,11 @@ class _Converter:
             return self._short_target(node, path)
         if not isinstance(node, Mapping):
             return self._wrong(node, type_, path)
-        if type_.cls is Topology and path != ROOT and "roles" in node.entries:
-            system = self.struct(node, struct_info(SystemSpec), path)
-            return Topology.of_system(system) if isinstance(system, SystemSpec) else _INVALID
+        if type_.cls is Topology and path != ROOT:
+            for own in map(rules_of, RULES):
+                if own.marker in node.entries:
+                    fields = self.struct(node, struct_info(own.struct), path)
+                    return _INVALID if fields is _INVALID else own.topology_of(fields)
         values = self._fields(node, type_, path, header)
         is_real = values is not None and getattr(values.get("control_plane"), "engine", None) == "kubernetes"
         if values is not None and (is_real or (type_.cls is Topology and values.get("programs"))):

@@ -60,8 +60,8 @@ class Part(NamedTuple):
 
 def kind_of(spec: Spec) -> str:
     """Return the ``kind`` of a file with this content."""
-    if isinstance(spec, Topology) and spec.system is not None:
-        return "System"
+    if isinstance(spec, Topology):
+        return spec.rules.kind
     return next(kind for kind, cls in KINDS.items() if isinstance(spec, cls))
 
 

@@ -9,7 +9,7 @@ from ha.spec.model import Experiment, Topology
 from ha.spec.problems import Report, join_or
 from ha.spec.targets import added_nodes
 
-_OBSERVED = ("etcd", "kube-apiserver", "kubelet", *CONTROLLERS)
+OBSERVED = ("etcd", "kube-apiserver", "kubelet", *CONTROLLERS)
 """The components that can be found down."""
 _ROLLBACKS = "a step restore-snapshot or force-new-cluster, or run with 'restores'"
 
@@ -60,24 +60,11 @@ def _check_count(bound: CountBound, path: str, report: Report) -> None:
 
 
 def combination(topology: Topology, spec: Experiment, report: Report) -> None:
-    if topology.system is not None and spec.expect.redundancy:
-        report("expect.redundancy", f"the System {topology.name!r} does not support it", allowed="no 'redundancy'")
-        return
-    for part in spec.expect.redundancy if topology.store_alone else ():
-        if part not in ("voters", "learners"):
-            report(f"expect.redundancy.{part}", f"{topology.name!r} has no control plane", allowed="voters, learners")
     roles = {**topology.node_roles, **added_nodes(topology, spec.steps)} if spec.expect.down else {}
-    of_role = {
-        "etcd": ["etcd"],
-        "worker": ["kubelet"],
-        "control-plane": [one for one in _OBSERVED if one != "etcd" or topology.etcd_role == "control-plane"],
-    }
-    if topology.system is not None:
-        of_role = {role: [role] for role in topology.system.roles}
-    parts = [(node, component) for node, role in roles.items() for component in of_role.get(role, ())]
+    parts = [(node, component) for node, role in roles.items() for component in topology.rules.observed(role)]
     known = {CLUSTER, *(name for part in parts for name in (*part, "/".join(part)))}
     for i, name in enumerate(spec.expect.down):
         if name not in known:
-            components = [one for one in _OBSERVED if one in known]
+            components = [one for one in OBSERVED if one in known]
             allowed = join_or([CLUSTER, *components, f"a node such as {parts[0][0]}", "/".join(parts[0])])
             report(f"expect.down[{i}]", f"found {name!r}", allowed=allowed)

@@ -5,13 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from ha.spec.kubernetes.engines import HOSTS, default_engine, engine_of, real_engines
+from ha.spec.kubernetes.engines import engine_of
 from ha.spec.model import Fault, LogLine, Target, Topology
 from ha.spec.problems import Report, nearest
-from ha.spec.targets import Targets
 from ha.spec.vocabulary import COMPONENTS, FaultName, MomentName
 
 
@@ -289,31 +288,3 @@ def check_other_end(fault: Fault, hit: Collection[str], others: Collection[str],
         message = "no node is outside the target" if whole else "all of these nodes are in the target"
         allowed = "a target that leaves out some nodes, or 'from'" if whole else "nodes outside the target"
         report(f"{path}.{'target' if whole else 'from'}", message, allowed=allowed)
-
-
-def check_disks(fault: Fault, roles: Sequence[str], topology: Topology, path: str, report: Report) -> None:
-    """Report a fault of disks on nodes or processes that keep no data. `roles`: those of the selected nodes."""
-    if not FAULT_KINDS[fault.fault].disk or topology.system is not None:
-        return
-    without = sorted(set(roles) - {topology.etcd_role})
-    if without:
-        message = f"{', '.join(without)} nodes of {topology.name!r} keep no data on disk"
-        report(f"{path}.target", message, allowed="nodes with an etcd member: etcd, etcd-leader, etcd-followers")
-    elif fault.target.component not in (None, "etcd"):
-        report(f"{path}.target.component", f"{fault.target.component} keeps no data on disk", allowed="etcd")
-
-
-def check_real_engines(fault: Fault, targets: Targets, topology: Topology, path: str, report: Report) -> None:
-    """Report a fault that may hit a real program which does not support it."""
-    kind, hit = FAULT_KINDS[fault.fault], targets.candidates(fault.target.select)
-    if not kind.ours_only or (kind.link and topology.network == "namespaces"):
-        return
-    if fault.fault == "wipe-disk" and fault.is_permanent:
-        return  # only a step brings the member back
-    for engine in real_engines(topology):
-        if hosts := ", ".join(name for name in targets.candidates(HOSTS[engine.field]) if name in hit):
-            message = f"the real {engine.title} on {hosts} does not support {fault.fault}, which {kind.ours_only}"
-            remedy = "network: namespaces" if kind.link else "a fault of processes or links"
-            report(
-                f"{path}.target", message, allowed=f"{remedy}; other nodes; or engine: {default_engine(engine.field)}"
-            )

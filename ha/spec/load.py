@@ -24,7 +24,6 @@ from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.convert import convert
 from ha.spec.custom.file import SystemFile, default_experiment
-from ha.spec.custom.rules import refuse_options
 from ha.spec.document import KINDS, Document, Part, Spec, with_article, wrong_kind
 from ha.spec.fidelity import REAL, SIMULATED, Fidelity
 from ha.spec.foreign import own_document
@@ -34,6 +33,7 @@ from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
 from ha.spec.override import fit_timings, override_topology, without_tls
 from ha.spec.problems import ROOT, Problem, Problems, Report, SpecError, join_or, nearest
+from ha.spec.systems import RULES, Rules, rules_of
 from ha.spec.vocabulary import WorldName
 
 S = TypeVar("S", Topology, Experiment, Benchmark)
@@ -92,7 +92,7 @@ def load_topology(path: Path | str, *, world: WorldName = "real", **overrides: A
     topology = part.spec
     if not isinstance(topology, Topology):
         raise SpecError([wrong_kind(path, document.spec, "a Topology or a Scenario")])
-    refuse_options(topology.system, overrides, str(path))
+    topology.rules.check_options(overrides, str(path))
     topology = override_topology(topology, **overrides)
     problems, report = part.problems()
     _check_topology(topology, world, report)
@@ -114,8 +114,9 @@ def load_scenario(path: Path | str, chaos: Path | str | None = None) -> LoadedSc
     """
     files = _Files()
     given, experiment = _load_both(files, path, chaos)
-    if isinstance(given.spec, Topology) and (given.spec.system is None or experiment is not None):
-        experiment = experiment or files.load(resolve(_default_experiment(given.spec)))
+    has_own = given.inline_experiment or given.experiment_file
+    if isinstance(given.spec, Topology) and (experiment or not has_own):
+        experiment = experiment or files.load(resolve(given.spec.rules.default_experiment()))
         return _combine(given, Part(given), Part(experiment))
     if experiment is not None:
         return _combine(given, given.part("topology"), Part(experiment))
@@ -129,7 +130,7 @@ def scenarios(document: Document) -> list[LoadedScenario]:
         if not isinstance(experiment.spec, Experiment):
             raise SpecError([wrong_kind(experiment.path, experiment.spec, f"an Experiment for {document.path}")])
         return [_combine(document, Part(document), Part(experiment))]
-    if isinstance(document.spec, Topology) and document.spec.system is not None:
+    if isinstance(document.spec, Topology) and document.inline_experiment is not None:
         return [_combine(document, Part(document), Part(document, "experiment"))]
     if isinstance(document.spec, Scenario):
         return [LoadedScenario(document.spec, document, document.part("topology"), document.part("experiment"))]
@@ -216,13 +217,6 @@ def _combine(given: Document, topology_part: Part, experiment_part: Part) -> Loa
     return loaded
 
 
-def _default_experiment(topology: Topology) -> str:
-    survives = topology.count(topology.etcd_role) >= 3
-    if topology.store_alone:
-        return "store-kill-leader" if survives else "store-cold-restart"
-    return "kill-etcd-leader" if survives else "cold-restart"
-
-
 # ---- one file
 
 
@@ -256,8 +250,6 @@ class _FileLoader:
     def load(self) -> Document:
         spec: Spec | None = None
         match self._kind():
-            case "Topology":
-                spec = self._topology()
             case "System":
                 spec = self._system()
             case "Experiment":
@@ -266,6 +258,8 @@ class _FileLoader:
                 spec = self._scenario()
             case "Benchmark":
                 spec = self._benchmark()
+            case str(kind):
+                spec = self._topology(next(own for own in map(rules_of, RULES) if own.kind == kind))
         self._problems.raise_any()
         assert spec is not None
         document = Document(
@@ -280,7 +274,8 @@ class _FileLoader:
         if not isinstance(self._root, parse.Mapping):
             self._problems.report(ROOT, f"found {self._root}", allowed="a mapping with apiVersion and kind")
             return None
-        allowed = {"apiVersion": [API_VERSION], "kind": list(KINDS)}
+        kinds = dict.fromkeys([*KINDS, *(rules_of(name).kind for name in RULES)])
+        allowed = {"apiVersion": [API_VERSION], "kind": list(kinds)}
         found: dict[str, str | None] = dict.fromkeys(allowed)
         for name, values in allowed.items():
             entry = self._root.entries.get(name)
@@ -297,13 +292,14 @@ class _FileLoader:
                 found[name] = near or None
         return found["kind"]
 
-    def _topology(self) -> Topology | None:
-        topology = convert(self._root, Topology, self._problems, header=_HEADER)
-        if topology is None:
-            return None
-        rules.topology(topology, self._problems.report)
-        topology = with_manifests(topology, self._path, self._problems, ROOT)
-        return implied.complete_topology(topology, self._root, self._path, self._problems.report)
+    def _topology(self, own: type[Rules]) -> Topology | None:
+        fields = convert(self._root, own.struct, self._problems, header=_HEADER)
+        return None if fields is None else self._complete(own.topology_of(fields), self._root, ROOT)
+
+    def _complete(self, topology: Topology, node: parse.Node, path: str) -> Topology:
+        report = self._problems.report if path == ROOT else self._problems.within(path)
+        rules.topology(topology, report)
+        return with_manifests(topology, self._path, self._problems, path).rules.complete(node, self._path, report)
 
     def _system(self) -> Topology | None:
         file = convert(self._root, SystemFile, self._problems, header=_HEADER)
@@ -358,13 +354,7 @@ class _FileLoader:
             return None
         assert isinstance(root, parse.Mapping)
         if isinstance(file.topology, Topology):
-            rules.topology(file.topology, report := self._problems.within("topology"))
-            inline = with_manifests(file.topology, self._path, self._problems, "topology")
-            topology: Topology | None = (
-                implied.complete_topology(inline, root.entries["topology"].value, self._path, report)
-                if file.topology.system is None
-                else implied.complete_system(file.topology.system, self._path, report)
-            )
+            topology: Topology | None = self._complete(file.topology, root.entries["topology"].value, "topology")
         else:
             topology = self._reference(file.topology, Topology, "topology")
         is_valid_topology = not self._problems.found
@@ -415,8 +405,9 @@ class _FileLoader:
         topologies = self._references_of(spec.references(), Topology)
         experiments = self._references_of(spec.experiment_references(), Experiment)
         for field, name in spec.references().items():
-            if name in topologies and topologies[name].system is not None and not isinstance(spec, Comparison):
-                self._problems.report(field, f"{name!r} is a System", allowed="a Topology, or the measure comparison")
+            if name in topologies and spec.measure not in topologies[name].rules.measures:
+                message = f"{name!r} is {with_article(topologies[name])}"
+                self._problems.report(field, message, allowed="a Topology, or the measure comparison")
         if self._problems.found:
             return None
         topologies = {name: one if spec.uses_tls else without_tls(one) for name, one in topologies.items()}

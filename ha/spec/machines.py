@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from ha.spec.model import Experiment, Topology
 from ha.spec.targets import added_nodes
 from ha.spec.vocabulary import Role
-
-_RESERVED: Mapping[Role, int] = {"control-plane": 2, "etcd": 3}
-"""For `ha up` and for commands, whose changes are not known in advance."""
 
 
 def is_changeable(experiments: Sequence[Experiment] | None) -> bool:
@@ -19,13 +16,12 @@ def is_changeable(experiments: Sequence[Experiment] | None) -> bool:
 
 def spare_machines(topology: Topology, experiments: Sequence[Experiment] | None) -> dict[str, Role]:
     """Return the role of each spare machine, by name. Their numbers continue those of the topology."""
-    if topology.system is not None or not is_changeable(experiments):
+    if not is_changeable(experiments):
         return {}
     spares: dict[str, Role] = {}
-    for role, reserved in _RESERVED.items():
-        if role == "etcd" or not topology.store_alone:
-            first = topology.count(role) + 1
-            spares |= {f"{role}-{number}": role for number in range(first, first + reserved)}
+    for role, reserved in topology.rules.spares().items():
+        first = topology.count(role) + 1
+        spares |= {f"{role}-{number}": role for number in range(first, first + reserved)}
     for experiment in experiments or ():
         spares |= added_nodes(topology, experiment.steps)
     return spares

@@ -8,7 +8,7 @@ hold seconds, so the attribute is ``at_s`` where the file has ``at``.
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 import msgspec
 from msgspec import Meta, field
@@ -24,6 +24,7 @@ from ha.spec.schedule import LogLine as LogLine  # noqa: PLC0414
 from ha.spec.schedule import Target as Target  # noqa: PLC0414
 from ha.spec.sites import Sites
 from ha.spec.steps import Steps
+from ha.spec.systems import Rules, rules_of
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
     ROLES,
@@ -115,6 +116,8 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     """Read `system`. msgspec does not encode UNSET, so a Kubernetes topology has no such key in stored files."""
     other_system: Annotated[str | msgspec.UnsetType, Meta(extra={"derived": True})] = msgspec.UNSET
     """The name of any further system. Read `system_name`."""
+    other_fields: Annotated[dict[str, Any] | msgspec.UnsetType, Meta(extra={"derived": True})] = msgspec.UNSET
+    """What the rules of that system keep of its file."""
 
     @classmethod
     def of_system(cls, system: SystemSpec) -> Topology:
@@ -124,39 +127,44 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
 
     @property
     def system(self) -> SystemSpec | None:
-        """The user's own system. None: Kubernetes."""
+        """The fields of a file of kind System."""
         return None if self.system_or_unset is msgspec.UNSET else self.system_or_unset
 
     @property
     def system_name(self) -> str:
         return name_of_system(self.other_system, self.system)
 
+    @property
+    def rules(self) -> Rules:
+        return rules_of(self.system_name)(self)
+
     def count(self, role: str) -> int:
         """Return the number of nodes of a role, including the implied load balancer."""
-        if self.system is not None:
-            return len(self.system.names(role))
-        n = sum(g.count for g in self.nodes if g.role == role)
-        if role == "load-balancer" and n == 0 and self.count("control-plane") > 1:
-            return int(self.load_balancer.placement == "dedicated")
-        return n
+        return len(self.names(role))
 
     def names(self, role: str) -> list[str]:
         """Return the names of the nodes of a role, in order."""
-        if self.system is not None:
-            return self.system.names(role)
-        if role == "load-balancer" and self.count(role) == 1:
-            return [role]
-        return [f"{role}-{i}" for i in range(1, self.count(role) + 1)]
+        return [name for name, own in self.node_roles.items() if own == role]
 
     @property
     def node_roles(self) -> dict[str, str]:
         """The role of each node, by its name."""
-        return dict(self.kubernetes_roles) if self.system is None else self.system.node_roles
+        return self.rules.node_roles()
 
     @property
     def kubernetes_roles(self) -> dict[str, Role]:
-        """`node_roles` of a topology that is no System."""
-        return {name: role for role in ROLES for name in self.names(role)}
+        """The nodes that `nodes` lists or implies."""
+        counts = {role: self._listed(role) for role in ROLES}
+        if counts["control-plane"] > 1 and self.load_balancer.placement == "dedicated":
+            counts["load-balancer"] = counts["load-balancer"] or 1
+        return {
+            role if (role, count) == ("load-balancer", 1) else f"{role}-{i}": role
+            for role, count in counts.items()
+            for i in range(1, count + 1)
+        }
+
+    def _listed(self, role: Role) -> int:
+        return sum(group.count for group in self.nodes if group.role == role)
 
     def role_of(self, program: Program) -> Role:
         return program.role or ("worker" if self.count("worker") else "control-plane")
@@ -179,9 +187,7 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
 
     @property
     def has_virtual_ip(self) -> bool:
-        return self.system is None and (
-            self.count("load-balancer") > 1 or self.load_balancer.placement == "control-planes"
-        )
+        return self._listed("load-balancer") > 1 or self.load_balancer.placement == "control-planes"
 
     @property
     def advert_interval_s(self) -> float:
@@ -191,7 +197,7 @@ class Topology(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     @property
     def store_alone(self) -> bool:
         """Whether there is no control plane, and so no API server."""
-        return self.system is not None or self.count("control-plane") == 0
+        return self._listed("control-plane") == 0
 
     @property
     def etcd_role(self) -> Role:

@@ -8,7 +8,6 @@ from typing import Any
 
 import msgspec
 
-from ha.spec.custom.rules import refuse_options
 from ha.spec.expect import Bound, CountBound, LossBounds, OperationBounds, RepairBounds
 from ha.spec.kubernetes.control_plane import ControlPlane
 from ha.spec.model import Experiment, Scenario, Topology, Workload
@@ -58,7 +57,7 @@ def override(
         "real": real,
         "behaviour": behaviour,
     }
-    refuse_options(spec.topology.system, options, file)
+    spec.topology.rules.check_options(options, file)
     experiment = spec.experiment
     if max_rate_per_s is None and real and not spec.topology.store_alone:
         max_rate_per_s = REAL_RATE_PER_S_MAX
@@ -92,10 +91,10 @@ def override_topology(  # noqa: C901  (one branch for each option)
     """Return the topology with the given values. `timings` keeps the values that the file sets one by one.
 
     `real` chooses every real program that the topology has a place for, namespaces and upstream timings. The other
-    arguments take precedence. In namespaces, HAProxy brings keepalived with it. A System has none of these values, and
-    stays as it is.
+    arguments take precedence. In namespaces, HAProxy brings keepalived with it. Other systems have none of these
+    values, and stay as they are.
     """
-    if topology.system is not None:
+    if topology.system_name != "kubernetes":
         return topology
     if real:
         engine, network, timings = engine or "etcd", network or "namespaces", timings or "upstream"
@@ -183,7 +182,7 @@ def fit_timings(experiment: Experiment, topology: Topology) -> Experiment:
     """
     if experiment.tuned_for is None:
         return experiment
-    factor = 1 if topology.system else time_factor(experiment.tuned_for, nearest_preset(topology.timings))
+    factor = topology.rules.time_factor(experiment.tuned_for)
     return scale_times(msgspec.structs.replace(experiment, tuned_for=None), factor)
 
 

@@ -2,41 +2,28 @@
 
 There are rules for a topology, for an experiment, and for both together (`combination`), where targets are checked
 against the nodes of the topology. Rules report their problems and never raise, so that a file gets all of them at once.
-`advice` is about files that are valid but unwise.
+`advice` is about files that are valid but unwise. Each system adds its own rules: see `ha.spec.systems`.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
 from ha.spec import expect_rules, faults, step_rules
-from ha.spec.custom import rules as system_rules
 from ha.spec.durations import format_duration
 from ha.spec.expect import Bound
-from ha.spec.kubernetes import front_rules, operator_rules
-from ha.spec.kubernetes.certificates import check_certificates, check_expiry_time
-from ha.spec.kubernetes.engines import REAL_ENGINES, default_engine, engine_of, real_engines
-from ha.spec.kubernetes.flags import check_flags, with_etcd_flags
+from ha.spec.kubernetes import front_rules
+from ha.spec.kubernetes.certificates import check_expiry_time
+from ha.spec.kubernetes.engines import REAL_ENGINES
 from ha.spec.model import Experiment, Fault, Scenario, ScenarioFile, Target, Topology, Workload
-from ha.spec.problems import Report, join_or, nearest, report_duplicates
+from ha.spec.problems import Report, report_duplicates
 from ha.spec.site_faults import side_of_clients
-from ha.spec.sites import Site, check_sites
+from ha.spec.sites import Site
 from ha.spec.target_rules import check_target
 from ha.spec.targets import Targets, count_taken, is_fixed
-from ha.spec.timings import Timings, nearest_preset
-from ha.spec.vocabulary import CLIENTS, Phase, SafetyChecker
-from ha.spec.workload_kinds import WORKLOADS
-from ha.spec.workloads import SYSTEM_ONLY, check_measurable, check_on_kubernetes, check_workload_fields
-
-_CHECKERS_OF_API: Collection[SafetyChecker] = ("watch-cache", "takeovers", "pods", "ejection")
-_PHASES_OF_API: Collection[Phase] = (
-    "controller_manager_takeover",
-    "scheduler_takeover",
-    "node_not_ready",
-    "pods_running_elsewhere",
-)
+from ha.spec.vocabulary import CLIENTS
+from ha.spec.workloads import check_measurable, check_workload_fields
 
 _FROM_CLIENTS = Target(select=CLIENTS)
 
@@ -45,98 +32,7 @@ _FROM_CLIENTS = Target(select=CLIENTS)
 
 
 def topology(spec: Topology, report: Report) -> None:
-    check_sites(spec.sites, spec.node_roles, report, can_grow=spec.system is None)
-    if spec.system is not None:
-        system_rules.system(spec.system, report)
-        return
-    roles = [group.role for group in spec.nodes]
-    report_duplicates(roles, "nodes", "role", report, field=".role")
-    if "control-plane" not in roles and set(roles) != {"etcd"}:
-        report("nodes", "no node has the role control-plane", allowed="at least one, or nodes of role etcd only")
-    if spec.etcd.topology == "stacked" and "etcd" in roles:
-        message = "stacked etcd runs on the control-plane nodes"
-        allowed = "etcd: {topology: external}, or no nodes of role etcd"
-        report(f"nodes[{roles.index('etcd')}].role", message, allowed=allowed)
-    if spec.etcd.topology == "external" and "etcd" not in roles:
-        report("etcd.topology", "no node has the role etcd", allowed="nodes of role etcd, or topology: stacked")
-    front_rules.topology(spec, report)
-    _check_timings(with_etcd_flags(spec).timings, report)
-    _check_engines(spec, report)
-    check_certificates(spec, None, report)
-    operator_rules.topology(spec, report)
-
-
-def _check_engines(spec: Topology, report: Report) -> None:
-    if engine_of(spec, "etcd").is_real:
-        _check_real_etcd(spec, report)
-    if engine_of(spec, "load_balancer").is_real and not spec.count("load-balancer"):
-        allowed = "several control-plane nodes, a node of role load-balancer, or engine: embedded"
-        report("load_balancer.engine", f"{spec.name!r} has no load balancer", allowed=allowed)
-    _check_control_plane(spec, report)
-    _check_versions(spec, report)
-    check_flags(spec, report)
-    for field in ("etcd", "load_balancer", "virtual_ip"):
-        if getattr(spec, field).binary is not None and not (engine := engine_of(spec, field)).is_real:
-            real = join_or([name for name, one in REAL_ENGINES.items() if one.field == field])
-            message = f"the engine {engine.name} has no executable"
-            report(f"{field}.binary", message, allowed=f"engine: {real}, or no binary")
-
-
-def _check_control_plane(spec: Topology, report: Report) -> None:
-    chosen = spec.control_plane
-    if not engine_of(spec, "control_plane").is_real:
-        for name in ("version", "directory"):
-            if getattr(chosen, name):
-                report(f"control_plane.{name}", "the embedded control plane has none", allowed="engine: kubernetes")
-        return
-    if spec.store_alone:
-        report("control_plane.engine", f"{spec.name!r} has no control plane", allowed="nodes of role control-plane")
-    if spec.network != "namespaces":
-        report("network", "the real API server rejects loopback addresses", allowed="namespaces")
-    if spec.insecure:
-        report("security", "the real API server serves only TLS", allowed="tls")
-
-
-def _check_versions(spec: Topology, report: Report) -> None:
-    for field, examples in (("control_plane", '"1.34" or "1.34.3"'), ("etcd", '"3.5" or "3.5.1"')):
-        version = getattr(spec, field).version
-        if version is not None and not re.fullmatch(r"v?\d+\.\d+(\.\d+)?", version):
-            report(f"{field}.version", f"found {version!r}", allowed=f"a version such as {examples}")
-    if spec.etcd.version is not None and not (engine := engine_of(spec, "etcd")).is_real:
-        report("etcd.version", f"the engine {engine.name} has none", allowed="engine: etcd, or no version")
-
-
-def _check_real_etcd(spec: Topology, report: Report) -> None:
-    """Report settings that the real etcd does not have."""
-    if spec.etcd.reads != "engine":
-        allowed = "engine, because the real etcd always uses ReadIndex"
-        report("etcd.reads", f"found {spec.etcd.reads!r}", allowed=allowed)
-    for name in ("etcd_heartbeat", "etcd_election"):
-        found_s = getattr(spec.timings, name)
-        if abs(found_s * 1000 - round(found_s * 1000)) > 1e-6 or not 0.001 <= found_s <= 50:
-            _report_timing(report, name, found_s, "whole milliseconds up to 50s, like the flags of etcd")
-
-
-def _check_timings(timings: Timings, report: Report) -> None:
-    """Report combinations that etcd and client-go reject as well."""
-    if timings.etcd_election < 5 * timings.etcd_heartbeat:
-        least = format_duration(5 * timings.etcd_heartbeat)
-        _report_timing(report, "etcd_election", timings.etcd_election, f"at least five heartbeats ({least})")
-    if timings.lease_duration <= timings.lease_renew_deadline:
-        least = format_duration(timings.lease_renew_deadline)
-        _report_timing(report, "lease_duration", timings.lease_duration, f"more than lease_renew_deadline ({least})")
-    if timings.lease_renew_deadline <= 1.2 * timings.lease_retry_period:
-        least = format_duration(1.2 * timings.lease_retry_period)
-        found_s = timings.lease_renew_deadline
-        _report_timing(report, "lease_renew_deadline", found_s, f"more than 1.2 times lease_retry_period ({least})")
-    if timings.container_backoff_max < timings.container_backoff:
-        least = format_duration(timings.container_backoff)
-        found_s = timings.container_backoff_max
-        _report_timing(report, "container_backoff_max", found_s, f"at least container_backoff ({least})")
-
-
-def _report_timing(report: Report, name: str, found_s: float, allowed: str) -> None:
-    report(f"timings.{name}", f"found {format_duration(found_s)}", allowed=allowed)
+    spec.rules.check_topology(report)
 
 
 # ---- an experiment
@@ -236,28 +132,20 @@ def _check_bound(path: str, bound: Bound, report: Report) -> None:
 
 def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     """Report targets, workloads and expectations that the topology does not support."""
-    operator_rules.check_has_api(topology, spec, report)
+    check_has_api(topology, spec, report)
+    topology.rules.check_features(spec, report)
     expect_rules.combination(topology, spec, report)
-    check_certificates(topology, spec, report)
     front_rules.combination(topology, spec, report)
     for i, fault in enumerate(step_rules.with_stand_ins(topology, spec)):
         _check_fault(topology, fault, f"faults[{i}]", report)
     step_rules.combination(topology, spec, report)
-    if topology.system is not None:
-        system_rules.experiment(topology.system, spec, report)
-        return
-    check_on_kubernetes(spec, report)
-    if topology.store_alone:
-        _check_needs_no_api(topology, spec, report)
-    if spec.liveness is not None:
-        _check_core(topology, spec.liveness.core, report)
-    if "load_balancer_detection" in spec.expect.recovery and not topology.count("load-balancer"):
-        message = f"topology {topology.name!r} has no load balancer"
-        report("expect.recovery.load_balancer_detection", message, allowed="topologies with a load balancer")
-    schedulable = topology.count("worker") or topology.count("control-plane")  # workers imply tainted control planes
-    if "pods_running_elsewhere" in spec.expect.recovery and schedulable == 1:
-        message = f"topology {topology.name!r} has only one node that runs Pods"
-        report("expect.recovery.pods_running_elsewhere", message, allowed="topologies with two or more")
+    topology.rules.check_experiment(spec, report)
+
+
+def check_has_api(topology: Topology, spec: Topology | Experiment, report: Report) -> None:
+    """Report the fields of `spec` that need an API server, if the topology has none."""
+    if topology.store_alone and spec.manifests:
+        report("manifests", f"{topology.name!r} has no API server", allowed="a topology with a control plane")
 
 
 def manual_fault(topology: Topology, fault: Fault, report: Report, nodes: Collection[str] | None = None) -> None:
@@ -294,10 +182,7 @@ def _check_fault(topology: Topology, fault: Fault, path: str, report: Report) ->
     hit, others = targets.candidates(fault.target.select), _other_ends(targets, fault)
     faults.check_moment(fault, targets.components(targets.nodes), topology, path, report)
     faults.check_node_count(fault, targets.taken(fault.target), topology, path, report)
-    if targets.count(fault.target.select):
-        faults.check_disks(fault, [targets.nodes[name].role for name in hit], topology, path, report)
-    faults.check_real_engines(fault, targets, topology, path, report)
-    operator_rules.check_fault(topology, fault, hit, path, report)
+    topology.rules.check_fault(fault, targets, path, report)
     hits_all = hit and (len(hit) == 1 or is_fixed(fault.target))
     if hits_all and others:
         faults.check_other_end(fault, hit, others, path, report)
@@ -340,43 +225,6 @@ def hits_member_links(topology: Topology, spec: Experiment) -> bool:
     return False
 
 
-def _check_core(topology: Topology, core: Sequence[str], report: Report) -> None:
-    """Report a core with unknown nodes, or one that could not serve."""
-    roles = topology.node_roles
-    for i, node in enumerate(core):
-        if node not in roles:
-            message = f"topology {topology.name!r} has no node {node!r}"
-            report(f"liveness.core[{i}]", message, allowed=", ".join(roles), near=nearest(node, roles))
-    members = topology.names(topology.etcd_role)
-    quorum = len(members) // 2 + 1
-    found = len(set(members) & set(core))
-    if found < quorum:
-        allowed = f"at least {quorum} of {', '.join(members)}"
-        report("liveness.core", f"has no quorum: {found} of {len(members)} etcd members", allowed=allowed)
-    for names, what in (
-        (topology.names("control-plane"), "API server"),
-        (topology.names("load-balancer"), "load balancer"),
-    ):
-        if names and not set(names) & set(core):
-            report("liveness.core", f"has no {what}", allowed=f"a core with {join_or(names)}")
-
-
-def _check_needs_no_api(topology: Topology, spec: Experiment, report: Report) -> None:
-    message = f"topology {topology.name!r} has no control plane"
-    able = join_or([name for name, kind in WORKLOADS.items() if not kind.api and name not in SYSTEM_ONLY])
-    for i, workload in enumerate(spec.workloads):
-        if WORKLOADS[workload.type].api:
-            allowed = f"{able}; or a topology with a control plane"
-            report(f"workloads[{i}].type", f"{message} for a {workload.type} workload", allowed=allowed)
-    claimed = spec.expect.expected_violation
-    if claimed is not None and claimed.by in _CHECKERS_OF_API:
-        allowed = "another checker, or a topology with a control plane"
-        report(f"{spec.expect.violation_path}.by", f"{message} for the checker {claimed.by}", allowed=allowed)
-    for phase in _PHASES_OF_API:
-        if phase in spec.expect.recovery:
-            report(f"expect.recovery.{phase}", message, allowed="raft_election, first_write")
-
-
 # ---- a scenario
 
 
@@ -408,17 +256,7 @@ def on_loopback(spec: Experiment, report: Report, sites: Sequence[Site] = ()) ->
 
 
 def simulated(topology: Topology, report: Report, path: str | None = None) -> None:
-    """Report programs that cannot run in virtual time. `path`: the field that chooses the topology, if any."""
-    if topology.system is not None:
-        message = f"the programs of the System {topology.name!r} cannot run in the simulated world"
-        report(path or "world", message, allowed="world: real")
-    if topology.programs:
-        message = f"the programs of {topology.name!r} cannot run in the simulated world"
-        report(path or "programs", message, allowed="world: real, or no programs")
-    for engine in real_engines(topology):
-        message = f"the real {engine.title} of {topology.name!r} cannot run in the simulated world"
-        allowed = f"world: real, or engine: {default_engine(engine.field)}"
-        report(path or f"{engine.field}.engine", message, allowed=allowed)
+    topology.rules.check_simulated(report, path)
 
 
 # ---- valid, but unwise
@@ -426,24 +264,7 @@ def simulated(topology: Topology, report: Report, path: str | None = None) -> No
 
 def advice(scenario: Scenario) -> list[str]:
     """Return notes for the author of a valid scenario."""
-    topology, spec = scenario.topology, scenario.experiment
-    if topology.system is not None:
-        return system_rules.advice(topology.system, spec)
-    members = topology.count(topology.etcd_role)
-    notes = []
-    if members % 2 == 0:
-        notes.append(f"{members} etcd members tolerate no more failures than {members - 1}")
-    has_paths = any("/" in name or name.endswith((".yaml", ".yml")) for name in spec.topologies)  # maybe to this one
-    if topology.name not in spec.topologies and not has_paths:
-        notes.append(f"{spec.name} makes its claim for {', '.join(spec.topologies)}, not for {topology.name}")
-    if (claimed := spec.expect.expected_violation) and claimed.engine not in (None, topology.etcd.engine):
-        notes.append(f"{spec.name} expects a violation of {claimed.engine}; {topology.etcd.engine} must have none")
-    if topology.control_plane.engine == "kubernetes" and nearest_preset(topology.timings) == "fast":
-        notes.append("a real API server starts no sooner with fast timings, and drops a silent member no sooner")
-    for i, fault in enumerate(spec.faults):
-        if (lost := wiped_majority(topology, fault)) is not None:
-            notes.append(f"faults[{i}] {lost}")
-    return notes
+    return scenario.topology.rules.advice(scenario.experiment)
 
 
 def hints(experiment: Experiment) -> list[str]:
@@ -457,12 +278,4 @@ def hints(experiment: Experiment) -> list[str]:
 
 def wiped_majority(topology: Topology, fault: Fault) -> str | None:
     """Return what a fault does that wipes the disks of a majority, as the predicate of a sentence."""
-    members = topology.count(topology.etcd_role)
-    wiped = Targets.of(topology).taken(fault.target)
-    comes_back_empty = fault.fault == "wipe-disk" and not fault.is_permanent
-    if not comes_back_empty or topology.system is not None or members - wiped >= members // 2 + 1:
-        return None
-    return (
-        f"wipes the disks of {wiped} of {members} etcd members of {topology.name} at once. Without a majority that "
-        "still has its data, acknowledged writes are lost or stay unavailable"
-    )
+    return topology.rules.wiped_majority(fault)

@@ -7,14 +7,13 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from ha.spec.faults import INSTANT, OF_PROCESSES
-from ha.spec.kubernetes.engines import engine_of
 from ha.spec.machines import spare_machines
 from ha.spec.model import Experiment, Topology
 from ha.spec.problems import Report, join_or, nearest
 from ha.spec.schedule import Fault, Target
-from ha.spec.steps import COMMON_FIELDS, LEARNER, LOST, NEW, STEP_KINDS, SURVIVORS, Step, target_of
+from ha.spec.steps import COMMON_FIELDS, LEARNER, LOST, STEP_KINDS, SURVIVORS, Step, target_of
 from ha.spec.target_rules import check_target
-from ha.spec.targets import NODE_NAME, Targets, added_nodes
+from ha.spec.targets import Targets, added_nodes
 from ha.spec.types import fields_of
 
 # ---- an experiment
@@ -153,10 +152,8 @@ def _stand_in(topology: Topology, spec: Experiment, added: Collection[str], targ
         select = targets.nodes[hit[0] if hit else next(iter(targets.nodes))].role
     elif select in added:
         select = select.rpartition("-")[0]
-    elif select == LEARNER and spec.steps and topology.system is None:
-        select = "etcd"
-    elif select == "voters" and spec.steps and topology.system is None:
-        return replace(target, select="etcd")
+    elif spec.steps and (members := topology.rules.member_targets.get(select)):
+        return replace(target, select=members, take="one" if select == LEARNER else target.take)
     else:
         return target
     return replace(target, select=select, take="one")
@@ -165,37 +162,10 @@ def _stand_in(topology: Topology, spec: Experiment, added: Collection[str], targ
 def combination(topology: Topology, spec: Experiment, report: Report, *, added: Collection[str] = ()) -> None:
     """Report steps that the topology has no place for. `added`: machines that it has besides its own."""
     for i, step in enumerate(spec.steps):
-        path, kind = f"steps[{i}]", STEP_KINDS[step.step]
-        if topology.system is not None and kind.needs != "nothing":
-            allowed = ", ".join(name for name, one in STEP_KINDS.items() if one.needs == "nothing")
-            report(f"{path}.step", f"the System {topology.name!r} does not support {step.step}", allowed=allowed)
-        elif topology.system is not None and step.restores is not None:
-            report(f"{path}.restores", "only snapshots of etcd can be read", allowed="no 'restores'")
-        elif topology.store_alone and kind.needs == "control-plane":
-            message = f"topology {topology.name!r} has no control plane for {step.step}"
-            report(f"{path}.step", message, allowed="a topology with a control plane")
-        elif (target := target_of(step)) is not None and not _is_new(topology, step, target, path, report):
+        path = f"steps[{i}]"
+        if topology.rules.check_step(step, path, report) and (target := target_of(step)) is not None:
             known = [*added, *_added(topology, spec.steps[:i])]
             _check_step_target(topology, step, _stand_in(topology, spec, known, target), f"{path}.target", report)
-
-
-def _is_new(topology: Topology, step: Step, target: Target, path: str, report: Report) -> bool:
-    """Report whether the target names a machine that the topology lacks, and report it if the step cannot use one."""
-    kind = STEP_KINDS[step.step]
-    if topology.system is not None:
-        return False  # no step adds a machine to it
-    if target.select == NEW and not kind.adds and NEW not in Targets.of(topology).selectors:
-        adding = join_or([name for name, one in STEP_KINDS.items() if one.adds])
-        report(f"{path}.target", f"only {adding} takes a new machine", allowed="the name of the node, such as etcd-4")
-        return True
-    if not kind.adds or target.select in topology.node_roles:
-        return False
-    if (name := NODE_NAME.fullmatch(target.select)) is not None:
-        roles = ["control-plane"] if kind.on == "control-planes" else list(dict.fromkeys([topology.etcd_role, "etcd"]))
-        if name[1] not in roles:
-            allowed = join_or([NEW, *(f"{role}-{topology.count(role) + 1}" for role in roles)])
-            report(f"{path}.target", f"{step.step} cannot use a node of role {name[1]}", allowed=allowed)
-    return name is not None or target.select == NEW
 
 
 def _check_step_target(topology: Topology, step: Step, target: Target, path: str, report: Report) -> None:
@@ -221,14 +191,7 @@ def simulated(spec: Experiment, report: Report) -> None:
 
 
 def on_engine(topology: Topology, spec: Experiment, report: Report) -> None:
-    """Report steps that the store does not support. Flags can choose another engine, so this waits for them."""
-    if topology.system is not None:
-        return
-    engine = engine_of(topology, "etcd")
-    for i, step in enumerate(spec.steps):
-        if not (engine.is_real or engine.has_own_raft or STEP_KINDS[step.step].stock):
-            message = f"the engine {engine.name} does not support {step.step}"
-            report(f"steps[{i}].step", message, allowed="--engine pysyncobj or --engine etcd")
+    topology.rules.check_engine(spec, report)
 
 
 # ---- by hand

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ha.spec.model import Target, Topology
 from ha.spec.problems import Report, nearest
 from ha.spec.sites import SITE
-from ha.spec.targets import NODE_NAME, Targets, is_about_leader
+from ha.spec.targets import Targets
 from ha.spec.vocabulary import CLIENTS
 
 
@@ -27,22 +27,11 @@ def check_target(topology: Topology, targets: Targets, target: Target, path: str
 
 
 def _report_unknown_target(topology: Topology, targets: Targets, select: str, path: str, report: Report) -> None:
-    nodes, names = list(targets.nodes), targets.selectors
     if select == CLIENTS:
         report(path, "the clients can only be the other end of links", allowed="'from: clients', with any target")
     elif select.startswith(SITE):
-        sites = [name for name in names if name.startswith(SITE)]
+        sites = [name for name in targets.selectors if name.startswith(SITE)]
         allowed = ", ".join(sites) or "a topology with sites"
         report(path, f"topology {topology.name!r} has no {select}", allowed=allowed, near=nearest(select, sites))
-    elif topology.system is None and NODE_NAME.fullmatch(select):
-        message = f"topology {topology.name!r} has no node {select!r}"
-        report(path, message, allowed=", ".join(nodes), near=nearest(select, nodes))
-    elif topology.system is None:
-        allowed = ", ".join(names) + ", or the name of a node such as control-plane-1"
-        report(path, f"unknown target {select!r}", allowed=allowed, near=nearest(select, names))
-    elif is_about_leader(select) and topology.system.leader_role is None:
-        message = f"found {select!r}, but no role of {topology.name!r} has the probe 'leader'"
-        report(path, message, allowed=", ".join([*names, *nodes]))
     else:
-        known = [*names, *nodes]
-        report(path, f"unknown target {select!r}", allowed=", ".join(known), near=nearest(select, known))
+        topology.rules.report_unknown_target(select, path, report)

@@ -1,21 +1,18 @@
 """What the target of a fault selects. The checks of a file and the run use the same table, so they cannot disagree.
 
-`Targets` names no system: it combines the nodes of a cluster with a table of selectors. `SELECTORS` and `components`
-are the vocabulary of Kubernetes, and `system_selectors` is that of a System.
+`Targets` names no system: it combines the nodes of a cluster with a table of selectors.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from itertools import count
 from typing import Literal, NamedTuple, Protocol
 
-from ha.spec.custom.system import SystemSpec
 from ha.spec.model import Target, Topology
 from ha.spec.sites import SITE, Site, site_of
 from ha.spec.steps import NEW, STEP_KINDS, Step, target_of
-from ha.spec.vocabulary import ROLES, Component, Role
+from ha.spec.vocabulary import ROLES, Role
 
 
 class Selector(NamedTuple):
@@ -29,67 +26,11 @@ class Selector(NamedTuple):
     """A further condition on the name of a node."""
 
 
-SELECTORS: Mapping[str, Selector] = {
-    "all": Selector(),
-    **{role: Selector(role=role) for role in ROLES},
-    "etcd": Selector(component="etcd"),  # stacked or external
-    "etcd-leader": Selector(component="etcd", part="leader"),
-    "etcd-followers": Selector(component="etcd", part="followers"),
-    "scheduler-leader": Selector(component="kube-scheduler", part="leader"),
-    "controller-manager-leader": Selector(component="kube-controller-manager", part="leader"),
-    "cloud-controller-manager-leader": Selector(component="cloud-controller-manager", part="leader"),
-    "load-balancer-leader": Selector(component="load-balancer", part="leader"),  # the holder, or the only one
-    "virtual-ip-holder": Selector(component="virtual-ip", part="leader"),
-}
-LEADERS = tuple(name for name, selector in SELECTORS.items() if selector.part != "all")
-NODE_NAME = re.compile(r"(control-plane|worker|etcd)-[1-9][0-9]*")
-CONTROL_PLANE: tuple[Component, ...] = (
-    "kube-apiserver",
-    "kube-controller-manager",
-    "kube-scheduler",
-    "cloud-controller-manager",
-)
-_COMPONENTS: Mapping[Role, Sequence[Component]] = {
-    "control-plane": (*CONTROL_PLANE, "kube-proxy", "kubelet"),
-    "worker": ("kube-proxy", "kubelet"),
-    "etcd": ("kubelet",),
-    "load-balancer": ("load-balancer",),
-}
-
-
-def components(topology: Topology, role: Role) -> list[str]:
-    """Return the processes of a node of this role."""
-    front = {
-        ("dedicated", "load-balancer"): ["virtual-ip", "kubelet"] if topology.has_virtual_ip else [],
-        ("control-planes", "control-plane"): ["virtual-ip"],
-        ("each-node", "worker"): ["local-balancer"],
-    }.get((topology.load_balancer.placement, role), [])
-    return [*(["etcd"] if role == topology.etcd_role else []), *_COMPONENTS[role], *front]
-
-
-def cluster_selectors(topology: Topology) -> dict[str, Selector]:
-    """Return the targets of a Kubernetes cluster, apart from its nodes. The name of a program selects its nodes."""
-    names = [program.name for program in topology.programs if program.name not in SELECTORS]
-    return {**SELECTORS, **{name: Selector(component=name) for name in names}, **_site_selectors(topology.sites)}
-
-
-def _site_selectors(sites: Sequence[Site]) -> dict[str, Selector]:
+def site_selectors(sites: Sequence[Site]) -> dict[str, Selector]:
     def select(site: Site) -> Selector:
         return Selector(includes=lambda node: site_of(sites, node) is site)
 
     return {f"{SITE}{site.name}": select(site) for site in sites}
-
-
-def system_selectors(system: SystemSpec) -> dict[str, Selector]:
-    """Return the targets of a System, apart from its nodes. The component of a node is its role."""
-    selectors = {"all": Selector(), **{role: Selector(role=role) for role in system.roles}}
-    led = {f"{name}-": name for name, role in system.roles.items() if role.leader is not None}
-    if system.leader_role is not None:
-        led = {"": system.leader_role, **led}
-    for prefix, role in led.items():
-        selectors[f"{prefix}leader"] = Selector(component=role, part="leader")
-        selectors[f"{prefix}followers"] = Selector(component=role, part="followers")
-    return selectors | _site_selectors(system.sites)
 
 
 def is_about_leader(select: str) -> bool:
@@ -125,20 +66,15 @@ class _PlannedNode(NamedTuple):
 class Targets:
     """Interprets `select`, the name of a selector or of a node, in one cluster. `nodes` are by name."""
 
-    def __init__(self, nodes: Mapping[str, Node], selectors: Mapping[str, Selector] = SELECTORS) -> None:
+    def __init__(self, nodes: Mapping[str, Node], selectors: Mapping[str, Selector] = {"all": Selector()}) -> None:
         self.nodes = nodes
         self.selectors = selectors
 
     @classmethod
     def of(cls, topology: Topology) -> Targets:
-        if (system := topology.system) is not None:
-            nodes = {name: _PlannedNode(role, [role]) for name, role in system.node_roles.items()}
-            return cls(nodes, system_selectors(system))
-        nodes = {
-            name: _PlannedNode(role, [*components(topology, role), *(one.name for one in topology.programs_on(name))])
-            for name, role in topology.kubernetes_roles.items()
-        }
-        return cls(nodes, cluster_selectors(topology))
+        roles = topology.node_roles
+        nodes = {name: _PlannedNode(roles[name], own) for name, own in topology.rules.components().items()}
+        return cls(nodes, topology.rules.selectors())
 
     def candidates(self, select: str) -> list[str]:
         """Return all nodes that may be selected at some time, in order."""
@@ -186,9 +122,9 @@ def added_nodes(topology: Topology, steps: Iterable[Step]) -> dict[str, Role]:
     added: dict[str, Role] = {}
     used: set[str] = set()
     for step in steps:
-        if topology.system is None and STEP_KINDS[step.step].adds and (target := target_of(step)) is not None:
+        if STEP_KINDS[step.step].adds and (target := target_of(step)) is not None:
             name = new_node(topology, step, used) if target.select == NEW else target.select
-            if name not in topology.node_roles and NODE_NAME.fullmatch(name):
+            if name not in topology.node_roles and topology.rules.can_add(name):
                 added[name] = next(role for role in ROLES if name.startswith(role))
                 used |= set() if step.refused else {name}
     return added

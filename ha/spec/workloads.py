@@ -7,11 +7,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
-from typing import get_args
 
 from ha.spec.model import Experiment, Workload
 from ha.spec.problems import Report, join_or, report_duplicates
-from ha.spec.vocabulary import Engine, OperationGroup
+from ha.spec.vocabulary import OperationGroup
 from ha.spec.workload_kinds import WORKLOADS, WorkloadType
 
 SYSTEM_ONLY = tuple(name for name, kind in WORKLOADS.items() if "kubernetes" not in kind.drivers)
@@ -81,17 +80,6 @@ def single_client_limits(spec: Experiment) -> list[tuple[str, OperationGroup]]:
         for group, bounds in getattr(spec.expect, section).items()
         if bounds.single_client is not None
     ]
-
-
-def check_on_kubernetes(spec: Experiment, report: Report) -> None:
-    """Report what only an experiment on a System may have or lack."""
-    for i, workload in enumerate(spec.workloads):
-        if workload.type in SYSTEM_ONLY:
-            allowed = ", ".join(name for name in WORKLOADS if name not in SYSTEM_ONLY)
-            report(f"workloads[{i}].type", f"a {workload.type} workload needs a file of kind System", allowed=allowed)
-    is_procedure = bool(spec.steps) or any(fault.is_permanent for fault in spec.faults)
-    if (violation := spec.expect.expected_violation) is not None and violation.engine is None and not is_procedure:
-        report(f"{spec.expect.violation_path}.engine", "is missing", allowed="one of " + ", ".join(get_args(Engine)))
 
 
 def _types_with(group: OperationGroup) -> list[WorkloadType]:

@@ -50,9 +50,7 @@ def dump(scenario: Scenario, *, comment: str = "") -> str:
 
 
 def _topology(topology: Topology) -> dict[str, _Tree]:
-    if topology.system is not None:
-        return _struct(topology.system)
-    fields = _struct(topology)
+    fields = _struct(topology.rules.fields())
     fields.pop("timings", None)
     if topology.timings_name != "upstream":
         fields["timings"] = _timings(topology.timings, topology.timings_name, topology.pinned_timings)

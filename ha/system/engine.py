@@ -1,4 +1,4 @@
-"""An engine is one implementation of a part of a system, embedded or real. Its facts are in `ha.spec.kubernetes.engines`."""
+"""An engine is one implementation of a part of a system, embedded or real. Its facts are in `ha.spec.kubernetes`."""
 
 from __future__ import annotations
 

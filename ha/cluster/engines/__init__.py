@@ -1,4 +1,4 @@
-"""The engines of a cluster, by the names in `ha.spec.kubernetes.engines`. A real engine overrides what differs from ours."""
+"""The engines of a cluster, by the names in `ha.spec.kubernetes`. A real engine overrides what differs from ours."""
 
 from __future__ import annotations
 

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from ha.spec.comparison import ComparedFailure, Comparison
 from ha.spec.custom.file import default_experiment
+from ha.spec.custom.rules import CustomRules
 from ha.spec.model import Experiment, Fault, Scenario, Target
 from ha.spec.vocabulary import FaultName
 
@@ -45,8 +46,7 @@ def _own_experiments(scenarios: Sequence[Scenario]) -> Iterator[tuple[str, Exper
     """Yield each different schedule of the files, with a title. The common experiments cover the default one."""
     seen: list[list[Fault]] = [[]]
     for scenario in scenarios:
-        system, experiment = scenario.topology.system, scenario.experiment
-        assert system is not None
+        system, experiment = CustomRules(scenario.topology).fields(), scenario.experiment
         if experiment.faults not in (*seen, default_experiment(system).faults):
             claim = f"The promises hold under the faults of {system.name}'s experiment."
             yield f"The experiment of {system.name}", replace(experiment, name=f"experiment-{len(seen)}", claim=claim)
@@ -56,7 +56,7 @@ def _own_experiments(scenarios: Sequence[Scenario]) -> Iterator[tuple[str, Exper
 def _common_experiments(scenarios: Sequence[Scenario]) -> Iterator[tuple[str, Experiment]]:
     """Yield the failures that any system can suffer, most important first, each with a title."""
     for_s = max([_FAULT_S_MIN, *(fault.for_s or 0.0 for one in scenarios for fault in one.experiment.faults)])
-    systems = [one.topology.system for one in scenarios if one.topology.system is not None]
+    systems = [CustomRules(one.topology).fields() for one in scenarios]
 
     def row(title: str, name: FaultName, select: str, take: Literal["one", "all"] = "all") -> tuple[str, Experiment]:
         fault = Fault(fault=name, target=Target(select=select, take=take), at_s=_BEFORE_S, for_s=for_s)

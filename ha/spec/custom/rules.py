@@ -4,18 +4,26 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
-from pathlib import PurePosixPath
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING
 
-from ha.spec.custom.system import CLIENT_OPTIONS, CLIENT_WORKLOADS, PROMISES, ClientSpec, Probe, RoleSpec, SystemSpec
+from ha.spec import ClientSpec, Probe, RoleSpec, SystemSpec, Topology, implied, parse
+from ha.spec.custom.polling import LEADER_PERIOD_S, pause_s
+from ha.spec.custom.system import CLIENT_OPTIONS, CLIENT_WORKLOADS, PROMISES, SystemRecord
 from ha.spec.custom.templates import INHERITED, Scope, TemplateError, expand
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.model import Experiment, LogLine, Workload
 from ha.spec.problems import Problem, Report, SpecError, join_or, nearest, report_duplicates
-from ha.spec.targets import is_about_leader
+from ha.spec.sites import check_sites
+from ha.spec.systems import Rules
+from ha.spec.targets import Selector, is_about_leader, site_selectors
 from ha.spec.vocabulary import CLIENTS, FaultName
 from ha.spec.workload_kinds import WorkloadType
 from ha.spec.workloads import single_client_limits
+
+if TYPE_CHECKING:
+    from ha.spec.comparison import Comparison
 
 NODES_MAX = 100
 _ROLE_LENGTH_MAX = 60
@@ -34,6 +42,89 @@ _CLASS = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*:[^\W\d]\w*")
 _VARIABLE = re.compile(r"\$\{([^{}]+)\}|\$[A-Z_]+")
 _REQUEST = re.compile(r"[A-Z]+ /[!-~]*")
 _PORT_AND_PATH = re.compile(r"([0-9]{1,5})(/[!-~]*)?")
+
+
+class CustomRules(Rules):
+    kind = "System"
+    struct = SystemSpec
+    marker = "roles"
+    followers_refuse = True
+    topology_of = staticmethod(Topology.of_system)
+
+    def fields(self) -> SystemSpec:
+        assert self.topology.system is not None
+        return self.topology.system
+
+    def complete(self, _node: parse.Node, file: Path, report: Report) -> Topology:
+        return implied.complete_system(self.fields(), file, report)
+
+    def node_roles(self) -> dict[str, str]:
+        return self.fields().node_roles
+
+    def selectors(self) -> Mapping[str, Selector]:
+        return system_selectors(self.fields())
+
+    def user_programs(self) -> Iterator[tuple[SystemSpec, Callable[[str], str]]]:
+        yield self.fields(), lambda field: field
+
+    def has_foreign_store(self) -> bool:
+        return True
+
+    def servers(self) -> Sequence[str]:
+        return self.topology.names(self.fields().client_role)
+
+    def record(self) -> SystemRecord:
+        spec = self.fields()
+        return SystemRecord(
+            promises=list(spec.promises),
+            client=spec.client.type,
+            client_role=spec.client_role,
+            leader_role=spec.leader_role,
+            timeout_s=max((spec.probe_timeout_s(one.leader) for one in spec.roles.values() if one.leader), default=0.0),
+        )
+
+    def leader_pause_s(self, role: str, observe_s: float) -> float:
+        return pause_s(self.fields().roles[role].leader, max(observe_s, LEADER_PERIOD_S))
+
+    def compared(self, comparison: Comparison, experiment: Experiment) -> Experiment:
+        able = self.fields().workload_types
+        return comparison.as_written(experiment, [one for one in comparison.workloads if one.type in able])
+
+    def check_topology(self, report: Report) -> None:
+        check_sites(self.topology.sites, self.node_roles(), report, can_grow=False)
+        system(self.fields(), report)
+
+    def check_experiment(self, spec: Experiment, report: Report) -> None:
+        experiment(self.fields(), spec, report)
+
+    def check_simulated(self, report: Report, path: str | None) -> None:
+        message = f"the programs of the System {self.topology.name!r} cannot run in the simulated world"
+        report(path or "world", message, allowed="world: real")
+
+    def check_options(self, options: Mapping[str, object], file: str) -> None:
+        refuse_options(self.fields(), options, file)
+
+    def report_unknown_target(self, select: str, path: str, report: Report) -> None:
+        if is_about_leader(select) and self.fields().leader_role is None:
+            message = f"found {select!r}, but no role of {self.topology.name!r} has the probe 'leader'"
+            report(path, message, allowed=", ".join([*self.selectors(), *self.node_roles()]))
+        else:
+            super().report_unknown_target(select, path, report)
+
+    def advice(self, spec: Experiment) -> list[str]:
+        return advice(self.fields(), spec)
+
+
+def system_selectors(system: SystemSpec) -> dict[str, Selector]:
+    """Return the targets of a System, apart from its nodes. The component of a node is its role."""
+    selectors = {"all": Selector(), **{role: Selector(role=role) for role in system.roles}}
+    led = {f"{name}-": name for name, role in system.roles.items() if role.leader is not None}
+    if system.leader_role is not None:
+        led = {"": system.leader_role, **led}
+    for prefix, role in led.items():
+        selectors[f"{prefix}leader"] = Selector(component=role, part="leader")
+        selectors[f"{prefix}followers"] = Selector(component=role, part="followers")
+    return selectors | site_selectors(system.sites)
 
 
 # ---- a system
@@ -171,10 +262,10 @@ def _check_client_options(client: ClientSpec, report: Report) -> None:
             report(path, f"found {value!r}", allowed=", ".join(values), near=nearest(value, values))
 
 
-def refuse_options(spec: SystemSpec | None, options: Mapping[str, object], file: str = "") -> None:
+def refuse_options(spec: SystemSpec, options: Mapping[str, object], file: str = "") -> None:
     """Raise SpecError if a System gets arguments of `override_topology`, which are all about Kubernetes."""
     given = {name: value for name, value in options.items() if value and (name, value) != ("network", "namespaces")}
-    if spec is not None and given:
+    if given:
         raise SpecError(
             Problem(
                 file=file,

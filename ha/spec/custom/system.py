@@ -7,7 +7,7 @@ Such a file loads as a `Topology` whose `system` is set. Fields of type `Templat
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple, TypeAlias
 
 import msgspec
 from msgspec import Meta, field
@@ -15,6 +15,9 @@ from msgspec import Meta, field
 from ha.spec.sites import Sites
 from ha.spec.vocabulary import Name, Period, SafetyChecker
 from ha.spec.workload_kinds import WorkloadType
+
+if TYPE_CHECKING:
+    from ha.spec.model import Topology
 
 Text: TypeAlias = Annotated[str, Meta(extra={"format": "text"})]
 """Any scalar of YAML as the file spells it, so that ``8000`` and ``true`` need no quotes."""
@@ -217,3 +220,21 @@ class SystemSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
         """Return the probe of a role, or its default. None: a node is ready while its process runs."""
         port = self.client.port or CLIENT_PORTS.get(self.client.type)
         return self.roles[role].ready or (Probe(tcp=port) if port and role == self.client_role else None)
+
+
+class SystemRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """What reports need to know about a user's system."""
+
+    promises: list[str]
+    client: str
+    """The type of its clients."""
+    client_role: str
+    """The role that they connect to."""
+    leader_role: str | None
+    """The role of the target ``leader``. None: no role has a leader."""
+    timeout_s: float
+    """Of the slowest leader probe. A claim to lead may be outdated for this long."""
+
+    @classmethod
+    def of(cls, topology: Topology) -> SystemRecord | None:
+        return topology.rules.record()

@@ -59,11 +59,8 @@ def check_certificates(topology: Topology, spec: Experiment | None, report: Repo
     """Check the field of an experiment and its steps, or with None the field of the topology."""
     fields = ["certificates"] if (spec or topology).certificates is not None else []
     fields += [f"steps[{i}].step" for i, one in enumerate(spec.steps if spec else ()) if one.step == _RENEW]
-    for path in fields if topology.insecure or topology.system is not None else ():
-        if topology.system is None:
-            report(path, f"{topology.name!r} runs without TLS", allowed="security: tls, and no --insecure")
-        elif path == "certificates":  # no step of Kubernetes is valid there
-            report(path, f"the System {topology.name!r} has no certificates", allowed="a Topology")
+    for path in fields if topology.insecure else ():
+        report(path, f"{topology.name!r} runs without TLS", allowed="security: tls, and no --insecure")
 
 
 def check_expiry_time(spec: Experiment, report: Report) -> None:

@@ -14,9 +14,11 @@ from ha.spec.custom.system import ClientSpec, RoleSpec, SystemSpec
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.kubernetes.manifests import read_manifests
 from ha.spec.kubernetes.operators import Program
+from ha.spec.kubernetes.targets import SELECTORS
 from ha.spec.model import Experiment, Fault, Topology
 from ha.spec.problems import Problems, Report, SpecError, join, report_duplicates
-from ha.spec.targets import SELECTORS, is_about_leader
+from ha.spec.rules import check_has_api
+from ha.spec.targets import is_about_leader
 from ha.spec.vocabulary import CLIENTS, COMPONENTS
 
 _S = TypeVar("_S", Topology, Experiment)
@@ -33,12 +35,6 @@ def with_manifests(spec: _S, file: Path, problems: Problems, path: str) -> _S:
             problems.report(join(path, f"manifests[{i}]"), f"{spec.manifests[i]!r} is not valid: its problems follow")
             problems.found.extend(error.problems)
     return replace(spec, manifests=absolute)
-
-
-def check_has_api(topology: Topology, spec: Topology | Experiment, report: Report) -> None:
-    """Report the fields of `spec` that need an API server, if the topology has none."""
-    if topology.store_alone and spec.manifests:
-        report("manifests", f"{topology.name!r} has no API server", allowed="a topology with a control plane")
 
 
 def as_system(spec: Topology, program: Program) -> SystemSpec:

@@ -9,7 +9,6 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ha.spec import Topology
-from ha.spec.kubernetes.operator_rules import as_system, field_in_program
 from ha.spec.problems import Problem, SpecError
 from ha.spec.vocabulary import FaultName
 from ha.world.real import seccomp
@@ -26,9 +25,11 @@ def require_programs(topology: Topology, path: Path | str) -> Topology:
 
     Raises SpecError if a program is missing, and NamespacesRefusedError if the machine refuses the network.
     """
-    if topology.system is not None:
-        check_executables(topology.system, path)
-    _check_user_programs(topology, path)
+    for program, field_in_file in topology.rules.user_programs():
+        try:
+            check_executables(program, path)
+        except SpecError as error:
+            raise SpecError(replace(one, field=field_in_file(one.field)) for one in error.problems) from None
     located = locate_programs(topology, path)
     if topology.network == "namespaces":
         _require_namespaces_once()
@@ -38,16 +39,7 @@ def require_programs(topology: Topology, path: Path | str) -> Topology:
 def require_faults(topology: Topology, faults: Iterable[FaultName], path: Path | str) -> None:
     """Raise SpecError if this machine cannot apply one of the faults to the real programs of a topology."""
     of_disks = [name for name in faults if name in _OF_SYNCS]
-    is_foreign = topology.system is not None or topology.etcd.engine == "etcd"
-    if of_disks and is_foreign and (refusal := seccomp.probe()) is not None:
+    if of_disks and topology.rules.has_foreign_store() and (refusal := seccomp.probe()) is not None:
         message = f"{of_disks[0]} cannot reach a real program on this machine: {refusal}"
         allowed = "other faults, or a machine that allows a seccomp listener; in WSL2, set networkingMode=nat"
         raise SpecError([Problem(file=str(path), field="faults", message=message, allowed=allowed)])
-
-
-def _check_user_programs(topology: Topology, path: Path | str) -> None:
-    for i, program in enumerate(topology.programs):
-        try:
-            check_executables(as_system(topology, program), path)
-        except SpecError as error:
-            raise SpecError(replace(one, field=field_in_program(i, one.field)) for one in error.problems) from None

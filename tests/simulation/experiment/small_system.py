@@ -1,17 +1,61 @@
-"""A system under test that is not Kubernetes: one server that keeps a text, and one client."""
+"""A third system under test: one server that keeps a text, and one client.
+
+It needs two entries: `SmallRules` in `ha.spec.systems.RULES`, and `SMALL` in `ha.systems.SYSTEMS`.
+"""
 
 from contextlib import aclosing, nullcontext, suppress
 from itertools import count
+from typing import Literal
 
+import msgspec
 import trio
 
 from ha.check.checker import CheckResult
 from ha.check.violation import Violation
 from ha.http import Client, HttpError, Response, serve
-from ha.spec.targets import Targets
+from ha.spec import Topology
+from ha.spec.problems import Problem, SpecError
+from ha.spec.systems import Rules
+from ha.spec.targets import Selector, Targets
 from ha.system import NodePlan, Supervisor, poll_ready
 from ha.workload.recorder import Reply
 from ha.world import Address
+
+
+class SmallFile(msgspec.Struct, forbid_unknown_fields=True):
+    name: str
+    storage: Literal["durable", "volatile"]
+
+
+class SmallRules(Rules):
+    kind = "Small"
+    struct = SmallFile
+    marker = "storage"
+
+    @staticmethod
+    def topology_of(fields):
+        return Topology(name=fields.name, nodes=[], other_system="small", other_fields=msgspec.to_builtins(fields))
+
+    def fields(self):
+        return msgspec.convert(self.topology.other_fields, SmallFile)
+
+    def node_roles(self):
+        return {"server-1": "server"}
+
+    def selectors(self):
+        return {"all": Selector(), "server": Selector(role="server")}
+
+    def check_topology(self, report):
+        """The types of `SmallFile` suffice."""
+
+    def check_experiment(self, spec, report):
+        for i, workload in enumerate(spec.workloads):
+            if workload.type != "create":
+                report(f"workloads[{i}].type", f"found {workload.type!r}", allowed="create")
+
+    def check_options(self, options, file):
+        if given := [name for name, value in options.items() if value]:
+            raise SpecError(Problem(file=file, field=f"--{name}", message="does not apply") for name in given)
 
 
 async def server(host, config, *, task_status):
@@ -70,14 +114,12 @@ class SmallSystem:
 
     programs, checkers, voters, credentials, ready_limit_s = (), (values_match_keys,), (), {}, 5.0
 
-    def __init__(self, mode):
-        self._config = f'"{mode}"'.encode()
-
     def instrument(self, *_):
         return nullcontext()
 
     def deploy(self, world, topology, *_):
         (name,) = topology.node_roles
+        self._targets = Targets.of(topology)
         self._address = Address(world.address(name), 80)
         node = NodePlan(
             name=name,
@@ -85,7 +127,7 @@ class SmallSystem:
             address=self._address.ip,
             process="server",
             program=f"{__name__}:server",
-            config=self._config,
+            config=msgspec.json.encode(topology.rules.fields().storage),
             components=["server"],
         )
         self.supervisor = Supervisor(world, {name: node}, backoff_s=0.1, backoff_max_s=0.1)
@@ -106,7 +148,7 @@ class SmallSystem:
         return self
 
     async def select(self, select):
-        return Targets(self.supervisor.nodes).candidates(select)
+        return self._targets.candidates(select)
 
     def driver(self, context):
         return Writer(context, self._address)
@@ -116,3 +158,6 @@ class SmallSystem:
 
     async def inspect(self, *_):
         pass
+
+
+SMALL = SmallSystem()

@@ -14,8 +14,8 @@ from ha.cluster.plan import Plan, plan
 from ha.cluster.prometheus import prometheus_config
 from ha.model import balancer
 from ha.model.node import kubelet
+from ha.spec.kubernetes.targets import components
 from ha.spec.load import load_topology
-from ha.spec.targets import components
 
 
 def planned(name: str, *, member_link_faults: bool = False, **etcd: object) -> Plan:
