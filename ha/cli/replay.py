@@ -37,9 +37,11 @@ from ha.control.messages import show_notes
 from ha.experiment.simulation import HungError, run_scenario
 from ha.experiment.steering import Steering
 from ha.live.observations import Observations
+from ha.live.presentation import presentation_for
+from ha.report.conclusion import checks
 from ha.report.repair import step_progress
 from ha.report.terminal import plain_table, verdict, violations
-from ha.report.text import checks, fault_title
+from ha.report.text import fault_title
 from ha.spec import Component, Scenario
 from ha.spec.durations import format_duration, parse_duration
 from ha.spec.load import check_overridden, load_scenario
@@ -115,7 +117,7 @@ class _Session:
     _main: trio.lowlevel.Task
 
     def __init__(self, spec: Scenario, until_s: float) -> None:
-        self.seen = Observations([], is_sparse=False)
+        self.seen = Observations([], presentation_for(spec.topology), is_sparse=False)
         self.has_stopped = False
         self.is_over = False
         """Whether the user ended the session."""

@@ -32,8 +32,9 @@ from ha.history import (
     StepEvent,
     VirtualIpChange,
 )
-from ha.history.result import FaultRecord, NodeRecord, SystemRecord
+from ha.history.result import FaultRecord, NodeRecord
 from ha.live.availability import Availability
+from ha.live.presentation import LivePresentation
 from ha.live.story import (
     Entry,
     describe,
@@ -44,7 +45,7 @@ from ha.live.story import (
     describe_repair,
 )
 from ha.report.lanes import holder_node
-from ha.report.leadership import NodeStatus, leaders_before, leaders_by_role, role_of, statuses
+from ha.report.leadership import NodeStatus, elected, leaders_before, leaders_by_role, leads, role_of, statuses
 from ha.report.membership import Membership
 from ha.report.observed import LOAD_BALANCER, halting_faults, hit_until_s
 from ha.spec.faults import OF_PROCESSES
@@ -63,17 +64,11 @@ E = TypeVar("E", bound=Event)
 class Observations:
     """Receives the operations and events of a cluster, as `ha.experiment.recording.Listener`.
 
-    `is_sparse`: its clients send only a few requests per second. `system`: None for Kubernetes.
-    `unused`: the nodes that steps will add.
+    `is_sparse`: its clients send only a few requests per second. `unused`: the nodes that steps will add.
     """
 
     def __init__(
-        self,
-        nodes: Iterable[NodeRecord],
-        *,
-        is_sparse: bool,
-        system: SystemRecord | None = None,
-        unused: Iterable[str] = (),
+        self, nodes: Iterable[NodeRecord], shown: LivePresentation, *, is_sparse: bool, unused: Iterable[str] = ()
     ) -> None:
         self.nodes = list(nodes)
         self.current_nodes: Callable[[], list[NodeRecord]] = lambda: self.nodes
@@ -87,7 +82,7 @@ class Observations:
         self._started_s: dict[str, float] = {}
         """When a step last started each node."""
         self._member_lists: list[MembersChange] = []
-        self.system = system
+        self.shown = shown
         self.clients = Availability(is_sparse=is_sparse)
         self.entries: list[Entry] = []
         """What has happened, in order."""
@@ -106,7 +101,7 @@ class Observations:
         """Each without the processes that have been restarted."""
         self._is_sparse = is_sparse
         self._leader_only: set[str] = set()
-        """The groups of operations that the followers of a user's system refuse."""
+        """The groups of operations that the followers refuse."""
         self._last_answers: dict[str, MemberSample] = {}
         self._latest: dict[tuple[str, str], Event] = {}
         self._before: dict[tuple[str, str], Event] = {}
@@ -139,10 +134,10 @@ class Observations:
         A follower shows this by failing while nothing is broken. Its next success disproves it.
         """
         group = group_of(operation)
-        if self.system is None or not (is_failed(operation) or group in self._leader_only):
+        if self.shown.client_role is None or not (is_failed(operation) or group in self._leader_only):
             return False
-        nodes = [node.name for node in self.nodes if node.role == self.system.client_role]
-        node, leaders = nodes[operation.client % len(nodes)], self.claims.get(self.system.client_role)
+        nodes = [node.name for node in self.nodes if node.role == self.shown.client_role]
+        node, leaders = nodes[operation.client % len(nodes)], self.claims.get(self.shown.client_role)
         if not leaders or node in leaders:
             return False
         if not is_failed(operation):
@@ -215,12 +210,12 @@ class Observations:
     def _fault(self, event: FaultEvent) -> Entry | None:
         if event.action == "inject" and event.attested:
             roles = {node.role for node in self.nodes if node.name in event.nodes}
-            if "write" in self.clients.groups and (self.system is not None or roles - {"worker"}):
+            if "write" in self.clients.groups and roles.difference(self.shown.bystanders):
                 self._unwritten = event
-            if event.fault == "wipe-disk" and self.system is None:
+            if event.fault in self.shown.vote_losing_faults:
                 self.wiped.update(event.nodes)
         leader = self.leaders.setdefault(event.index, self._leader_at(event.at_s))
-        return describe_fault(event, self.faults_in_force, leader=leader, is_system=self.system is not None)
+        return describe_fault(event, self.faults_in_force, self.shown.report, leader=leader)
 
     def measure(self, now_s: float) -> None:
         """Measure the availability up to now, and forget what is too old."""
@@ -317,7 +312,7 @@ class Observations:
 
     def is_blind(self, subject: str) -> bool:
         """Report whether the observer cannot see a subject of `ObserverChange`."""
-        if subject == LOAD_BALANCER and self.system is None and self.is_halted(LOAD_BALANCER, LOAD_BALANCER):
+        if subject == LOAD_BALANCER and self.is_halted(LOAD_BALANCER, LOAD_BALANCER):
             return True
         return any(event.blind for event in self._current(ObserverChange) if event.subject == subject)
 
@@ -343,28 +338,23 @@ class Observations:
     @property
     def leader(self) -> str | None:
         """The node of the etcd leader. None if no member that responds leads."""
-        leads = [one for one in self.members.values() if one.reachable and one.leader == one.member]
-        return max(leads, key=lambda one: one.term or 0).node if leads else None
+        return elected(self.members.values())
 
     def _leader_at(self, at_s: float) -> str | None:
         """The node of the only leader at a time, for example before a fault that is known only now."""
-        if self.system is not None:
-            found = leaders_before(self.history(), self.faults, at_s)
-            found = [node for node in found if role_of(node) == self.system.leader_role]
-            return found[0] if len(found) == 1 else None
-        samples = [one for one in self.history() if isinstance(one, MemberSample) and one.at_s <= at_s]
-        leads = [one for one in samples if one.leader == one.member]
-        return max(leads, key=lambda one: one.at_s).node if leads else None
+        leaders = leaders_before(self.history(), self.faults, at_s)
+        found = [node for node in leaders if self.shown.leader_role in (None, role_of(node))]
+        return found[0] if len(found) == 1 else None
 
     @property
     def statuses(self) -> dict[str, NodeStatus]:
-        """The nodes of a user's system that have been probed."""
+        """The nodes that have been probed."""
         latest = [nodes for _, nodes in statuses(self._latest.values(), self.faults_in_force)]
         return latest[-1] if latest else {}
 
     @property
     def claims(self) -> dict[str, list[str]]:
-        """The nodes of a user's system that claim to lead, for each role that has a leader probe."""
+        """The nodes that claim to lead, for each role that has a leader probe."""
         leaders = leaders_by_role(self.statuses)
         return {role: leaders.get(role, []) for role in sorted({one.role for one in self._current(LeaderClaim)})}
 
@@ -376,7 +366,7 @@ class Observations:
 
     def _member(self, sample: MemberSample) -> MemberSample:
         """The state of a member, also if the observer has not yet noticed a fault."""
-        is_deposed = sample.leader == sample.member and self._was_killed(sample.node, "etcd", since_s=sample.at_s)
+        is_deposed = leads(sample) and self._was_killed(sample.node, "etcd", since_s=sample.at_s)
         if is_deposed or self.is_halted(sample.node, "etcd"):
             return replace(sample, reachable=False, term=None, leader=None)
         return sample

@@ -22,6 +22,7 @@ from ha.live import view
 from ha.live.availability import Group
 from ha.live.events import events as event_list
 from ha.live.observations import Observations
+from ha.live.presentation import live_presentation
 from ha.live.story import Entry, describe_degradation, describe_outages
 from ha.report.conclusion import conclusion
 from ha.report.finding import finding
@@ -30,10 +31,11 @@ from ha.report.markup import Markup, asset, el, footer, fragment, script_safe
 from ha.report.markup import page as document
 from ha.report.membership import added_nodes, ended_s
 from ha.report.observed import events_of
+from ha.report.presentation import presentation_of
 from ha.report.repair import failed_step
 from ha.report.repair_page import step_record
 from ha.report.run_lanes import lane_groups
-from ha.report.text import GROUPS, VERDICTS, capitalized, load_balancer, operations, seconds
+from ha.report.text import GROUPS, VERDICTS, capitalized, operations, seconds
 from ha.report.timeline import draw_group, draw_lane
 from ha.spec import Scenario
 
@@ -52,7 +54,7 @@ class _Frame(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Recording(msgspec.Struct, frozen=True, kw_only=True):
-    """The data for the script. `panels`: the description of each part, by ``node/component``."""
+    """The data for the script. `panels`: the description of each part, by ``node/component`` or ``node/*``."""
 
     start_s: float
     end_s: float
@@ -96,11 +98,11 @@ def simulate(scenario: Scenario, repeat: str, stop: str, appendix: Markup) -> tu
     Return the replay page and the time of the violation, if any. The time is rounded up to a millisecond, and capped
     just before the cluster shuts down.
     """
-    from ha.cluster.system import KUBERNETES  # noqa: PLC0415
     from ha.experiment.simulation import run_scenario  # noqa: PLC0415  (slow to import)
+    from ha.systems import system_of  # noqa: PLC0415
 
     assert scenario.seed is not None
-    run, _ = run_scenario(KUBERNETES, scenario, seed=scenario.seed, repeat=repeat)
+    run, _ = run_scenario(system_of(scenario.topology), scenario, seed=scenario.seed, repeat=repeat)
     span = span_of(run)
     violated_s = _violated_s(run, span)
     if violated_s is None:
@@ -142,8 +144,9 @@ def _frames(
     windows += [window for found in run.result.degradation.values() for window in found.windows]
     edges_s = {at_s for window in windows for at_s in (window.start_s, window.end_s)}
     edges_s |= {violated_s} if violated_s is not None else set()
-    seen = Observations(run.result.nodes, is_sparse=False, system=run.result.system, unused=added_nodes(run.events))
-    program = load_balancer(run.result)
+    shown = live_presentation(run.result.system_name, run.result.system)
+    seen = Observations(run.result.nodes, shown, is_sparse=False, unused=added_nodes(run.events))
+    front = presentation_of(run.result).front
     events: list[Event] = sorted(events_of(run), key=ended_s)[::-1]
     drawn, version = None, -1
     for at_s in sorted({span.start_s, *edges_s, *(ended_s(one) for one in events if ended_s(one) > span.start_s)}):
@@ -158,7 +161,7 @@ def _frames(
         status = view.status(seen)
         if violated_s is not None and at_s >= violated_s:
             status = el("h1", finding(run), data_state="down")
-        cluster = view.cluster(seen, program)
+        cluster = view.cluster(seen, front)
         if (status, cluster) != drawn:
             drawn = status, cluster
             numbers = [elements.setdefault(element, len(elements)) for element in _ELEMENT.split(cluster)]
@@ -214,10 +217,12 @@ def _violation_entries(run: Run) -> list[Entry]:
 
 
 def _panels(run: Run) -> dict[str, str]:
-    system = run.result.system
-    pods = ["Pods"] if system is None else []
-    parts = [(node, component) for node in run.result.nodes for component in (None, *node.components, *pods)]
-    return {f"{node.name}/{component or ''}": str(view.about(node, component, system)) for node, component in parts}
+    shown = live_presentation(run.result.system_name, run.result.system)
+    return {
+        f"{node.name}/{key}": str(view.about(node, component, shown))
+        for node in run.result.nodes
+        for key, component in {"": None, **{name: name for name in node.components}, "*": shown.guests}.items()
+    }
 
 
 # -- the page ----------------------------------------------------------------------------------------------

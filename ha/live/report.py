@@ -30,7 +30,7 @@ def render(topology: Topology, seen: Observations, experiment: str, *, now_s: fl
         "body",
         el(
             "header",
-            el("p", el("b", title), None if topology.system else f", {topology.timings_name} timings", class_="title"),
+            el("p", el("b", title), seen.shown.subtitle.format(timings=topology.timings_name), class_="title"),
             el("h1", _finding(seen, span)),
         ),
         el(

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from ha.history import StepEvent
 from ha.history.result import FaultRecord
-from ha.spec import Experiment, Fault, Scenario, Step, Topology, Workload
-from ha.spec.custom.file import default_workloads
+from ha.live.presentation import presentation_for
+from ha.spec import Experiment, Fault, Scenario, Step, Topology
 from ha.spec.faults import INSTANT
 from ha.spec.write import dump
 
@@ -18,13 +18,6 @@ _LEAD_S = 2.0
 """The load runs for so long before the first fault and after the last one."""
 _PAUSE_MAX_S = 30.0
 """A longer time without a fault is shortened to this."""
-_API_CLIENTS = (
-    Workload(type="register", clients=8, rate_per_s=50),
-    Workload(type="create", clients=4, rate_per_s=20),
-    Workload(type="cached-read", rate_per_s=20),
-    Workload(type="service", rate_per_s=20),
-)
-_STORE_CLIENTS = (Workload(type="store", clients=6, rate_per_s=50), Workload(type="put", rate_per_s=20))
 
 
 def experiment(
@@ -50,10 +43,11 @@ def experiment(
     for start_s, until_s in sorted(spans):
         skipped[start_s] = skipped_s = skipped_s + max(0.0, start_s - end_s - _PAUSE_MAX_S)
         end_s = max(end_s, until_s)
-    schedule, leader = [], "etcd-leader" if topology.system is None else "leader"
+    shown = presentation_for(topology)
+    schedule = []
     for record in hit:
         is_portable = record.nodes == [leaders.get(record.index)] and not done  # steps name nodes
-        fault = _portable(faults[record.index], record, leader if is_portable else None, hit)
+        fault = _portable(faults[record.index], record, shown.leader_target if is_portable else None, hit)
         schedule.append(_scheduled(fault, record, skipped[record.injected_s], now_s))
     procedure = [replace(step, at_s=round(end.at_s - skipped[end.at_s], 1)) for step, end in done]
     end_s = max([*(one.at_s + (one.for_s or 0.0) for one in schedule), *(step.at_s for step in procedure)]) + _LEAD_S
@@ -63,10 +57,10 @@ def experiment(
             topology=topology,
             experiment=Experiment(
                 name="by-hand",
-                claim="No acknowledged write is lost." if topology.system is None else "The system keeps its promises.",
+                claim=shown.claim,
                 topologies=[topology.name],
                 duration_s=round(end_s, 1),
-                workloads=_clients(topology),
+                workloads=shown.workloads(topology),
                 faults=schedule,
                 steps=procedure,
             ),
@@ -78,12 +72,6 @@ def experiment(
 
 def _ended_s(record: FaultRecord, now_s: float) -> float:
     return record.injected_s if record.fault in INSTANT or record.is_permanent else record.undone_s or now_s
-
-
-def _clients(topology: Topology) -> list[Workload]:
-    if topology.system is not None:
-        return default_workloads(topology.system)
-    return list(_STORE_CLIENTS if topology.store_alone else _API_CLIENTS)
 
 
 def _portable(fault: Fault, record: FaultRecord, leader: str | None, others: Sequence[FaultRecord]) -> Fault:

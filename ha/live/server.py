@@ -33,23 +33,21 @@ from typing import NoReturn
 import msgspec
 import trio
 
-from ha.cluster.ports import METRICS
 from ha.concurrency import background
 from ha.experiment.manual_faults import ManualFaults
 from ha.history import StepEvent
-from ha.history.result import SystemRecord
 from ha.http import Client, HttpError, Log, Request, Response, Send, StreamingResponse, serve
 from ha.live import report, steps, view
 from ha.live.observations import HISTORY_S, Observations
+from ha.live.presentation import Prober, presentation_for
 from ha.live.saved import experiment
 from ha.live.snapshot import snapshot
-from ha.live.sources import observe, probe
+from ha.live.sources import observe
 from ha.report.markup import Markup
 from ha.report.text import in_force_until_s
 from ha.spec import Fault, Topology, rules
 from ha.spec.problems import Problems
 from ha.system import Running
-from ha.system.state import ProbedNode
 from ha.world import Address, Dialler, Host, Listener
 
 _RENDER_S = 0.5
@@ -75,7 +73,7 @@ async def serve_page(
     task_status: trio.TaskStatus[str],
 ) -> None:
     """Serve the page of a cluster that stays up. See `ha.experiment.keep`. Errors are in the log ``clients/up.log``."""
-    seen = Observations(running.supervisor.records(), is_sparse=True, system=SystemRecord.of(topology))
+    seen = Observations(running.supervisor.records(), presentation_for(topology), is_sparse=True)
     faults.on_event, seen.current_nodes = seen.event, running.supervisor.records
     server = Server(
         topology,
@@ -86,8 +84,8 @@ async def serve_page(
         wall_clock=host.wall_clock,
         faults=faults,
         token=faults.token,
-        net=host.net if topology.system is None else None,
-        probe=None if topology.system is None else partial(probe, host, running, topology.system, seen),
+        net=host.net,
+        probe=seen.shown.prober(host, running, topology, seen),
     )
     listener = await host.net.listen(PORT)
     task_status.started(f"http://{host.address}:{PORT}/#token={faults.token}")
@@ -124,7 +122,7 @@ class Server:
         faults: ManualFaults | None = None,
         token: str | None = None,
         net: Dialler | None = None,
-        probe: Callable[[], Awaitable[list[ProbedNode]]] | None = None,
+        probe: Prober | None = None,
     ) -> None:
         self._topology = topology
         self._seen = seen
@@ -305,13 +303,12 @@ class Server:
         node = next((node for node in self._seen.nodes if node.name == query.get("node")), None)
         if node is None:
             return _text(404, "no such node")
-        is_system = self._topology.system is not None
-        component = node.components[0] if node.name == "load-balancer" else query.get("component")
-        process = node.role if is_system else component if component in node.components else None
+        component = query.get("component")
+        process = self._seen.shown.process(node, component)
         log = _tail(self._logs / node.name / f"{process}.log") if process is not None else None
         metrics = None
-        if self._net is not None and process is not None and process in METRICS:
-            client = Client(self._net, Address(node.address, METRICS[process]))
+        if self._net is not None and process is not None and (port := self._seen.shown.metrics_ports.get(process)):
+            client = Client(self._net, Address(node.address, port))
             metrics = await _metrics(client) if "metrics" in query else ""
         if self._faults is not None:  # for the commands that the user copies
             node = msgspec.structs.replace(node, address=self._faults.world.outside(node.address))

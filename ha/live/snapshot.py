@@ -11,16 +11,14 @@ from ha.live.availability import Group
 from ha.live.observations import Observations
 from ha.live.story import Entry, victim_name
 from ha.report.fault_text import victim_state
-from ha.report.leadership import NodeStatus, claims_text
+from ha.report.leadership import claims_text
 from ha.report.observed import LOAD_BALANCER
 from ha.report.progress import PHASES
-from ha.report.quorum import alarm_text, quorum_loss
+from ha.report.quorum import alarm_text
 from ha.report.repair import step_title
 from ha.report.text import GROUPS, capitalized, degraded_requests, enumeration
 
 _ENTRIES = 20
-_HARMLESS_TO_VOTES = ("delay", "bandwidth", "packet-loss", "throttle", "slow-disk", "clock-offset", "clock-rate")
-"""A member under these faults still takes part in elections."""
 
 State: TypeAlias = Literal["healthy", "degraded", "down", "waiting"]
 
@@ -40,14 +38,14 @@ class NodeState(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     state: str
     is_healthy: bool
-    etcd: str
-    api_server: str
-    active: list[str]
+    etcd: str = ""
+    api_server: str = ""
+    active: list[str] = []
     """The components whose active instance runs here."""
-    pods: int | None
+    pods: int | None = None
     """Ready Pods of users. None: the node runs none, or they are unknown."""
     role: str = ""
-    """Only in a user's system, like `leads`."""
+    """Empty in Kubernetes, like `leads`."""
     leads: bool = False
     """Whether it claims to lead."""
 
@@ -148,32 +146,7 @@ def _rivals(seen: Observations) -> str:
 
 def _reason(seen: Observations) -> str:
     """The second sentence, if the reason is known."""
-    if seen.system is None:
-        return _kubernetes_reason(seen)
-    is_leaderless = seen.claims.get(seen.system.leader_role or "") == []
-    return _rivals(seen) + (". No node claims to lead" if is_leaderless else "")
-
-
-def _kubernetes_reason(seen: Observations) -> str:
-    if seen.is_halted(LOAD_BALANCER, LOAD_BALANCER):
-        return ". The load balancer does not respond"
-    members = {node: one for node, one in seen.members.items() if node not in seen.membership.learners}
-    if not members:
-        return ""
-    responding = {node for node, member in members.items() if member.reachable}
-    # A leader with a responding majority has admitted the wiped members again, or does not need them.
-    if loss := quorum_loss(members, responding, seen.wiped if seen.leader is None else set()):
-        return f". {loss}"
-    if seen.leader is not None:
-        return f". {alarm_text(seen.alarms)}" if seen.alarms else ""
-    hindered = {
-        victim.removesuffix("/etcd")
-        for fault in seen.faults_in_force
-        if fault.fault not in _HARMLESS_TO_VOTES
-        for victim in fault.processes or fault.nodes
-    }
-    is_blocked = quorum_loss(members, responding - hindered, seen.wiped)
-    return ". etcd has no leader" if is_blocked else ". etcd is electing a new leader"
+    return _rivals(seen) + seen.shown.outage_reason(seen)
 
 
 def _broken(seen: Observations) -> list[str]:
@@ -191,31 +164,13 @@ def _node(seen: Observations, node: NodeRecord) -> NodeState:
     faults = [fault for fault in seen.faults_in_force if node.name in fault.nodes]
     states = list(dict.fromkeys(victim_state(fault.fault) for fault in faults if not fault.processes))
     if node.name in seen.absent:
-        return NodeState(
-            name=node.name, state=seen.absent[node.name], is_healthy=True, etcd="", api_server="", active=[], pods=None
-        )
+        return NodeState(name=node.name, state=seen.absent[node.name], is_healthy=True)
     if node.name in seen.lost or node.name in seen.stopped:
         states = ["lost" if node.name in seen.lost else "stopped"]
     if not states and faults:  # only processes are hit
         states = ["degraded"]
-    if not states and seen.conditions.get(node.name, "True") != "True":
-        states = ["NotReady"]
-    status = seen.statuses.get(node.name, NodeStatus())
-    if not states and seen.system is not None and not status.ready:
-        states = ["unknown" if status.ready is None else "not ready"]
-    is_worker = seen.system is None and node.role == "worker"
-    pods = [pod for pod in seen.pods if pod.node == node.name]
-    return NodeState(
-        name=node.name,
-        state=", ".join(states) or "ok",
-        is_healthy=not states,
-        etcd=_etcd(seen, node.name),
-        api_server=api_server_state(seen, node.name),
-        active=[component for component, active in seen.active.items() if active == node.name],
-        pods=sum(pod.ready for pod in pods) if (pods or is_worker) and not seen.is_blind("api") else None,
-        role="" if seen.system is None else node.role,
-        leads=status.leads,
-    )
+    state = ", ".join(states) or seen.shown.unreadiness(seen, node.name)
+    return seen.shown.with_columns(seen, node, NodeState(name=node.name, state=state or "ok", is_healthy=not state))
 
 
 def _clients(name: str, group: Group) -> Clients:
@@ -223,19 +178,3 @@ def _clients(name: str, group: Group) -> Clients:
     return Clients(
         name=name, down_since_s=group.down_since_s, last_outage=last, degraded=group.degraded, is_idle=group.is_idle
     )
-
-
-def _etcd(seen: Observations, node: str) -> str:
-    member = seen.members.get(node)
-    if member is None:
-        return seen.membership.of_member(node)
-    role = "leader" if seen.leader == node else seen.membership.of_member(node) or "follower"
-    return role if member.reachable else "no answer"
-
-
-def api_server_state(seen: Observations, node: str) -> str:
-    """Whether an API server is ready, and whether the load balancer uses it. Empty if there is none."""
-    ready = seen.api_servers.get(node)
-    if ready is None:
-        return ""
-    return "not ready" if not ready else "ready" if seen.backends.get(node, True) else "not used"

@@ -6,56 +6,22 @@ Right after a fault they send more, because a failover can be shorter than the p
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import nullcontext
+from collections.abc import Callable
 from functools import partial
 from math import inf
 
 import trio
 
-from ha.cluster.cluster import Cluster
-from ha.cluster.observer import Observer
-from ha.cluster.plan import Plan
-from ha.concurrency import background
 from ha.experiment.manual_faults import ManualFaults
-from ha.history import Event, LeaderClaim, NodeReady, Operation
+from ha.history import Operation
 from ha.live.observations import Observations
-from ha.spec import Topology, Workload
-from ha.spec.custom.system import SystemSpec
+from ha.spec import Topology
 from ha.system import EventLog, Running
-from ha.system.state import ProbedNode
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
 from ha.world import Host
 
-_POLL_S, _CALM_POLL_S = 0.1, 1.0
-_POLL_SHARE = 0.4
-"""Between these limits, the pause between polls is this share of the time since a fault was injected or undone."""
-_SYSTEM_POLL_S = 0.25
-"""For a user's system, whose probes may each start a process."""
-_PROBE_LIMIT_S = 15.0
 _BURST_S, _BURST_FACTOR = 0.5, 5
 """After a fault was injected, clients multiply their rate for this time."""
-_API_CLIENTS = (
-    Workload(type="register", clients=16, rate_per_s=6, keys=32),
-    Workload(type="cached-read", clients=4, rate_per_s=2),
-    Workload(type="service", clients=4, rate_per_s=2, replicas=4),
-)
-_STORE_CLIENTS = (Workload(type="store", clients=6, rate_per_s=6, keys=4),)
-
-
-class _AdaptiveObserver(Observer):
-    """Polls often only when something happens."""
-
-    def __init__(
-        self, host: Host, plan: Plan, faults: ManualFaults, *, emit: Callable[[Event], None], now_s: Callable[[], float]
-    ) -> None:
-        super().__init__(host, plan, emit=emit, now_s=now_s, poll_s=_POLL_S)
-        self._faults = faults
-
-    async def pause(self) -> None:
-        since_s = trio.current_time() - self._faults.changed_at
-        with trio.move_on_after(min(max(_POLL_S, _POLL_SHARE * since_s), _CALM_POLL_S)):
-            await self._faults.changes.park()
 
 
 class _AdaptiveArrivals(Arrivals):
@@ -84,60 +50,14 @@ async def observe(
     now_s: Callable[[], float],
 ) -> None:
     """Observe until cancelled."""
-    # The clients of a user's system accept calls only from the host of the load.
-    load = nullcontext(host) if topology.system is None else faults.world.client("load", is_load=True)
-    async with load as load_host, trio.open_nursery() as nursery:
-        if isinstance(running, Cluster):
-            observer = _AdaptiveObserver(host, running.plan, faults, emit=seen.event, now_s=now_s)
-            nursery.start_soon(running.run_observer, observer, host, EventLog(seen.event, now_s))
-        else:
-            nursery.start_soon(running.observe, host, EventLog(seen.event, now_s), _SYSTEM_POLL_S)
+    async with seen.shown.load_host(host, faults.world) as load_host, trio.open_nursery() as nursery:
+        nursery.start_soon(seen.shown.observe, host, running, EventLog(seen.event, now_s), faults)
         while True:
             try:
                 await _run_clients(load_host, running, topology, faults, seen, now_s)
             except NotSetUpError as error:
                 host.log("the cluster does not serve the clients of the live view", error=str(error))
-                if topology.system is not None:  # the cause may be in the user's file
-                    seen.note(now_s(), f"The clients cannot start: {error}")
-                    await trio.sleep(_CALM_POLL_S)
-
-
-async def probe(host: Host, running: Running, system: SystemSpec, seen: Observations) -> list[ProbedNode]:
-    """Observe a user's system until every probe has a result."""
-    readiness: dict[str, NodeReady] = {}
-    claims: dict[str, bool | None] = {}
-    roles = system.node_roles
-    candidates = {node for node, role in roles.items() if system.roles[role].leader is not None}
-    is_complete = trio.Event()
-
-    def record(event: Event) -> None:
-        if isinstance(event, NodeReady):
-            readiness[event.node] = event
-        elif isinstance(event, LeaderClaim):
-            claims[event.node] = event.leads
-        if readiness.keys() == roles.keys() and claims.keys() >= candidates:
-            is_complete.set()
-
-    async with background(partial(running.observe, host, EventLog(record, trio.current_time), _SYSTEM_POLL_S)):
-        with trio.move_on_after(_PROBE_LIMIT_S):
-            await is_complete.wait()
-    return [
-        ProbedNode(
-            name=node,
-            role=role,
-            ready=readiness[node].ready if node in readiness else None,
-            reason=readiness[node].reason if node in readiness else "",
-            leads=claims.get(node),
-            faults=[fault.fault for fault in seen.faults_in_force if node in fault.nodes],
-        )
-        for node, role in roles.items()
-    ]
-
-
-def _light_clients(topology: Topology) -> Sequence[Workload]:
-    if topology.system is not None:
-        return [Workload(type=kind, clients=9, rate_per_s=8) for kind in topology.system.workload_types]
-    return _STORE_CLIENTS if topology.store_alone else _API_CLIENTS
+                await seen.shown.before_retry(seen, now_s(), error)
 
 
 async def _run_clients(
@@ -156,13 +76,13 @@ async def _run_clients(
             seen.operation(operation)
 
     load = LoadGenerator(
-        _light_clients(topology),
+        seen.shown.light_workloads(topology),
         running.driver,
         host=host,
         record=record,
         record_watch=lambda _: None,
         now_s=now_s,
-        timeout_s=topology.timings.client_timeout if topology.system is None else topology.system.client.timeout_s,
+        timeout_s=seen.shown.client_timeout_s(topology),
     )
     await load.set_up()
     begin_s = now_s()

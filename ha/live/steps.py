@@ -5,7 +5,7 @@ A page sends an `Action`, not a `Step`. It has no field for a command or a path,
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Literal
 
 import msgspec
@@ -70,7 +70,7 @@ def problem(topology: Topology, action: Action) -> str | None:
 
 def section(topology: Topology, seen: Observations, span: Span, *, controls: bool) -> Markup:
     """The buttons for the whole cluster, and the latest steps, newest first. Empty if there are neither."""
-    buttons = _buttons(topology, seen, _of_cluster(topology, seen)) if controls and seen.system is None else None
+    buttons = _buttons(topology, seen, seen.shown.repairs(topology, seen)) if controls else None
     records = [
         step_record(step, span)
         if isinstance(step, StepEvent)
@@ -81,47 +81,21 @@ def section(topology: Topology, seen: Observations, span: Span, *, controls: boo
 
 
 def node_buttons(topology: Topology, seen: Observations, node: NodeRecord, component: str | None) -> Markup | None:
-    """The steps that make sense for one node, or for its etcd member."""
+    """The steps that make sense for one node, or for one of its components."""
     buttons = _buttons(topology, seen, _of_node(seen, node, component))
     return buttons and fragment(el("h3", "Repair"), buttons)
 
 
-def _of_cluster(topology: Topology, seen: Observations) -> Iterator[tuple[str, Action]]:
-    yield "Add member", Action("add-member")
-    yield "Add learner", Action("add-member", as_learner=True)
-    yield "Add control plane", Action("add-control-plane")
-    yield "Save snapshot", Action("save-snapshot")
-    if any(isinstance(one, StepEvent) and (one.step, one.outcome) == ("save-snapshot", "ok") for one in seen.steps):
-        yield "Restore snapshot", Action("restore-snapshot")
-    yield "Compact", Action("compact")
-    if seen.alarms:
-        yield "Defragment all", Action("defragment")
-        yield "Disarm alarm", Action("disarm-alarm")
-    if not topology.insecure:
-        yield "Renew certificates", Action("renew-certificates")
-
-
 def _of_node(seen: Observations, node: NodeRecord, component: str | None) -> Iterator[tuple[str, Action]]:
-    name, member = node.name, seen.members.get(node.name)
+    name = node.name
     if seen.membership.of_node(name, node.role):
         return
     if name in seen.lost or any(victim.partition("/")[0] == name for victim in seen.stopped):
         yield "Start again", Action("start", name)
-    if member is not None and component in (None, "etcd"):
-        if name in seen.membership.learners:
-            yield "Promote", Action("promote-member", name)
-        elif member.reachable and seen.leader is None:
-            yield "Force new cluster", Action("force-new-cluster", name)
-        elif member.reachable and seen.leader != name:
-            yield "Make leader", Action("move-leader", name)
-        if member.reachable:
-            yield "Defragment", Action("defragment", name)
-        yield "Remove member", Action("remove-member", name)
-    if component is None and node.role == "control-plane" and seen.system is None:
-        yield "Remove control plane", Action("remove-control-plane", name)
+    yield from seen.shown.node_repairs(seen, node, component)
 
 
-def _buttons(topology: Topology, seen: Observations, actions: Iterator[tuple[str, Action]]) -> Markup | None:
+def _buttons(topology: Topology, seen: Observations, actions: Iterable[tuple[str, Action]]) -> Markup | None:
     """They are disabled while a step runs."""
     buttons = [
         el(

@@ -30,7 +30,9 @@ from ha.history import (
 from ha.history.result import DegradedWindow, FaultRecord, Restart, Window
 from ha.report.fault_text import victim_state
 from ha.report.lanes import holder_node
+from ha.report.leadership import leads
 from ha.report.observed import holders_text
+from ha.report.presentation import Presentation
 from ha.report.quorum import alarm_text
 from ha.report.repair import step_progress
 from ha.report.text import GROUPS, capitalized, degradation, enumeration, restarts, seconds
@@ -130,21 +132,20 @@ def _ready(ready: bool) -> str:  # noqa: FBT001  (it is what the function transl
 
 
 def describe_fault(
-    event: FaultEvent, in_force: Sequence[FaultRecord], *, leader: str | None, is_system: bool = False
+    event: FaultEvent, in_force: Sequence[FaultRecord], shown: type[Presentation], *, leader: str | None
 ) -> Entry | None:
     """What the injection or the end of a fault means.
 
     None: the undo of a crash, which ends with its restart instead.
-    `leader`: the node of the leader before this one: of etcd, or of a user's system.
+    `leader`: the node of the leader before this one.
     """
     victims = event.processes or event.nodes
     names = _names(victims) or event.target
     if event.error:
         return Entry(at_s=event.at_s, kind=_kind(event), text=f"{event.fault} {names}: {event.error}")
     if event.action == "inject":
-        role = " (the etcd leader)" if victims in ([leader], [f"{leader}/etcd"]) else ""
-        if is_system:
-            role = " (the leader)" if event.nodes == [leader] else ""
+        spares_leader = shown.leading_process and event.processes not in ([], [f"{leader}/{shown.leading_process}"])
+        role = f" ({shown.leader})" if event.nodes == [leader] and not spares_leader else ""
         state = "killed" if is_crash(event) and event.fault == "kill" else victim_state(event.fault)
         return Entry(
             at_s=event.at_s,
@@ -191,10 +192,10 @@ def victim_name(victim: str) -> str:
 def _member(event: MemberSample, before: Event | None) -> Entry | None:
     assert isinstance(before, MemberSample | None)
     is_new = before is None or (before.leader, before.term) != (event.leader, event.term)
-    if event.reachable and event.leader == event.member and is_new:
+    if leads(event) and is_new:
         return _entry(event, f"etcd elected {event.node} as its leader (term {event.term})", good=True)
     if before is not None and before.reachable and event.reachable and before.alarms != event.alarms:
-        if event.leader != event.member:  # every member reports the same alarms
+        if not leads(event):  # every member reports the same alarms
             return None
         return _entry(event, alarm_text(event.alarms) if event.alarms else "etcd has no alarm", good=not event.alarms)
     if before is not None and before.reachable != event.reachable:

@@ -6,50 +6,33 @@ The timeline is drawn some minutes long. The script moves it, so a lane is drawn
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import groupby
 
 import msgspec
 
-from ha.history import PodChange
-from ha.history.result import FaultRecord, NodeRecord, SystemRecord
+from ha.history.result import FaultRecord, NodeRecord
 from ha.live import steps
 from ha.live.availability import Group
 from ha.live.events import events
-from ha.live.guide import Explanation, explain, explain_system, tour
 from ha.live.observations import HISTORY_S, Observations
-from ha.live.snapshot import api_server_state, health
+from ha.live.presentation import LivePresentation, Step, presentation_for
+from ha.live.snapshot import health
+from ha.report.drawing import Chip, NodeLook, draw, in_order
 from ha.report.fault_text import victim_state
-from ha.report.lanes import (
-    Lane,
-    Segment,
-    Span,
-    component_lanes,
-    degradation_segment,
-    fault_lanes,
-    outage_segment,
-    segments,
-)
-from ha.report.leadership import NodeStatus, claims_text
+from ha.report.lanes import Lane, Segment, Span, degradation_segment, fault_lanes, outage_segment, segments
+from ha.report.leadership import NodeStatus
 from ha.report.markup import Markup, asset, el, folded, fragment
 from ha.report.markup import page as document
 from ha.report.observed import HALTING
 from ha.report.run_lanes import step_lanes
-from ha.report.text import GROUPS, degraded_requests, degraded_share, enumeration, plural, seconds
+from ha.report.text import GROUPS, degraded_requests, degraded_share, enumeration, seconds
 from ha.report.timeline import axis, backdrop, draw_group, draw_lane, fault_bands
-from ha.report.topology import Chip, NodeLook, chip_look, draw, in_order
 from ha.spec import Fault, Target, Topology, rules
-from ha.spec.kubernetes.engines import engine_of
 from ha.spec.problems import Problems
 
 VISIBLE_S = 60.0
 _BLOCK_S = 60.0
 """The timeline is drawn up to the end of the current block of this length."""
-_LOSS_SHARE = 0.2
-_CPU_SHARE = 0.01
-_SLOW_S = 0.1
 _ENTRIES_SHOWN = 60
-_CHIP_LETTERS = 25
-_STAR = "★"
 _LOST = "No connection. Is the cluster still up?"
 _ENDED = "The run has ended. The terminal shows the result"
 
@@ -68,7 +51,7 @@ def parts(
     return {
         "status": status(seen),
         "clients": clients(seen, span),
-        "cluster": cluster(seen, engine_of(topology, "load_balancer").title),
+        "cluster": cluster(seen, seen.shown.front(topology)),
         "steps": steps.section(topology, seen, span, controls=controls),
         "events": events(seen.entries[-_ENTRIES_SHOWN:], span),
         "components": components(seen, span),
@@ -138,7 +121,7 @@ def _figure(group: Group, now_s: float | None) -> Markup:
 
 
 def components(seen: Observations, span: Span) -> Markup:
-    groups = [group for group in component_lanes(seen.history(), span, seen.faults) if group.lanes]
+    groups = [group for group in seen.shown.report.lanes(seen.history(), span, seen.faults) if group.lanes]
     causes = [*fault_lanes(seen.faults, span), *step_lanes(seen.steps, span)]
     faults = [draw_lane(lane, span) for lane in causes if lane.segments[-1].end_s > span.start_s]
     return timeline(seen.faults, span, *faults, *(draw_group(group, span) for group in groups))
@@ -147,21 +130,12 @@ def components(seen: Observations, span: Span) -> Markup:
 # -- the cluster -------------------------------------------------------------------------------------------
 
 
-def cluster(seen: Observations, balancer: str) -> Markup:
-    """`balancer`: the program that balances the load."""
+def cluster(seen: Observations, front: str) -> Markup:
+    """`front`: what the clients connect to."""
     looks = {node.name: _look(seen, node) for node in seen.nodes}
     cuts = "".join(f"✕ {cut}. " for cut in _cuts(seen.cut_links, len(seen.nodes)))
-    note = f"{cuts}{_leaders(seen)}Select a part to see what it does."
-    return draw(seen.nodes, looks, balancer=balancer, summary=note, system=seen.system, width=720.0)
-
-
-def _leaders(seen: Observations) -> str:
-    if seen.system is not None:
-        return "".join(f"{_STAR} {role}: {claims_text(leaders)}. " for role, leaders in seen.claims.items())
-    leader = f"{seen.leader} leads etcd" if seen.leader else "etcd has no leader"
-    active = " and the active instance of each controller" if seen.active else ""
-    unknown = "The API does not respond, so Leases, Nodes and Pods are unknown. " if seen.is_blind("api") else ""
-    return f"{leader}. {unknown}{_STAR} marks the leader of etcd{active}. "
+    note = f"{cuts}{seen.shown.legend(seen)}Select a part to see what it does."
+    return draw(seen.nodes, looks, seen.shown.report.layout, front, note, width=720.0)
 
 
 def _cuts(links: set[tuple[str, str]], nodes: int) -> Iterator[str]:
@@ -191,13 +165,13 @@ def _look(seen: Observations, node: NodeRecord) -> NodeLook:
     badges = [state] if state else list(dict.fromkeys(victim_state(fault.fault) for fault in whole))
     if seen.conditions.get(node.name, "True") != "True" and node.name not in seen.absent:
         badges.append("NotReady")
-    draw_chip = _chip if seen.system is None else _process_chip
-    chips = [
-        draw_chip(seen, node, name, hit=hit.get(f"{node.name}/{name}", ""), is_off=is_off)
-        for name in in_order(node.components)
-    ]
-    if seen.system is None:
-        chips += _pods(seen, node, is_off=is_off)
+    chips = []
+    for name in in_order(node.components):
+        alone = hit.get(f"{node.name}/{name}", "")
+        label, look = seen.shown.chip(seen, node, name, hit=alone, is_off=is_off)
+        state = "off" if is_off else "hit" if alone else ""
+        chips.append(Chip(name=name, label=label, look=look, state=state, action=f"{label} on {node.name}"))
+    chips += seen.shown.guest_chips(seen, node, is_off=is_off)
     is_cut = any("partition" in fault.fault for fault in whole) and any(node.name in link for link in seen.cut_links)
     state = "hit cut" if is_cut else "hit" if whole else ""
     if node.name in seen.absent:
@@ -211,63 +185,6 @@ def _look(seen: Observations, node: NodeRecord) -> NodeLook:
         action=words,
         is_cut=is_cut,
     )
-
-
-def _process_chip(seen: Observations, node: NodeRecord, name: str, *, hit: str, is_off: bool) -> Chip:
-    """The process of a node of a user's system."""
-    status = seen.statuses.get(node.name, NodeStatus())
-    label, look = (f"{name} {_STAR} leader", "leader") if status.leads else (name, "other")
-    if hit and not status.leads:
-        label = f"{name}: {hit}"
-    elif status.ready is False and not is_off:
-        label, look = f"{_STAR} leader, not ready" if status.leads else f"{name}: not ready", "unready"
-    state = "off" if is_off else "hit" if hit else ""
-    return Chip(name=name, label=label, look=look, state=state, action=f"{label} on {node.name}")
-
-
-def _chip(seen: Observations, node: NodeRecord, name: str, *, hit: str, is_off: bool) -> Chip:
-    """`hit`: the state into which a fault has put this process alone."""
-    label, look = name, chip_look(name)
-    if hit and len(f"{name}: {hit}") <= _CHIP_LETTERS:
-        label = f"{name}: {hit}"
-    elif name == "etcd":
-        role = ", ".join(
-            seen.members[node.name].alarms if node.name in seen.members else ()
-        ) or seen.membership.of_member(node.name)
-        label = (f"etcd {_STAR} leader" if seen.leader == node.name else "etcd") + (f": {role}" if role else "")
-    elif name == "virtual-ip" and node.name in seen.virtual_ip_holders:
-        label = f"{name} {_STAR} holder"
-    elif seen.active.get(name) == node.name and not is_off:
-        label = f"{name} {_STAR}"
-    elif name == "kube-apiserver" and not is_off and not hit:
-        state = api_server_state(seen, node.name)
-        if state not in ("", "ready"):
-            label, look = f"{name}: {state}", "unready"
-    state = "off" if is_off else "hit" if hit else ""
-    return Chip(name=name, label=label, look=look, state=state, action=f"{label} on {node.name}")
-
-
-def _pods(seen: Observations, node: NodeRecord, *, is_off: bool) -> list[Chip]:
-    """The Pods of each workload, a dot for each."""
-
-    def workload(pod: PodChange) -> str:
-        kind, _, name = pod.owner.partition("/")
-        return name.rpartition("-")[0] if kind == "ReplicaSet" else name or pod.name
-
-    pods = sorted((pod for pod in seen.pods if pod.node == node.name), key=workload)
-    chips = []
-    for name, found in groupby(pods, key=workload):
-        each = list(found)
-        ready = 0 if is_off else sum(pod.ready for pod in each)
-        dots = "●" * ready + "○" * (len(each) - ready) if len(each) <= 8 else f"● {ready} of {len(each)}"
-        label, look = f"{name} {dots}", "pod" if ready == len(each) else "unready-pod"
-        if seen.is_blind("api") and not is_off:
-            label, look = f"{name}: unknown", "unknown"
-        action = f"{plural(len(each), 'Pod')} of {name} on {node.name}"
-        chips.append(Chip(name=name, label=label, look=look, state="off" if is_off else "", action=action))
-    if node.role == "worker" and not chips and not seen.is_blind("api"):
-        chips.append(Chip(name="pods", label="no Pods", look="none", action=f"no Pods on {node.name}"))
-    return chips
 
 
 # -- one node or component ---------------------------------------------------------------------------------
@@ -284,10 +201,10 @@ def panel(
     controls: bool,
 ) -> Markup:
     """What a part does, how to break it, and how to see it in a terminal. `log`, `metrics`: None if it has none."""
-    command = _explain(node, component, seen.system, insecure=topology.insecure).command
+    command = seen.shown.explain(node, component, insecure=topology.insecure).command
     status = seen.statuses.get(node.name, NodeStatus())
     return fragment(
-        about(node, component, seen.system),
+        about(node, component, seen.shown),
         el("p", el("b", "Not ready: "), status.reason) if status.ready is False and status.reason else None,
         _controls(topology, seen, node, component) if controls and component in (None, *node.components) else None,
         steps.node_buttons(topology, seen, node, component) if controls else None,
@@ -297,17 +214,10 @@ def panel(
     )
 
 
-def _explain(
-    node: NodeRecord, component: str | None, system: SystemRecord | None, *, insecure: bool = False
-) -> Explanation:
-    return explain(node, component, insecure=insecure) if system is None else explain_system(node, system)
-
-
-def about(node: NodeRecord, component: str | None, system: SystemRecord | None = None) -> Markup:
+def about(node: NodeRecord, component: str | None, shown: LivePresentation) -> Markup:
     """Describe what a part does."""
-    found = _explain(node, component, system)
-    is_whole = component is None or system is not None or node.name == "load-balancer"
-    title = node.name if is_whole else f"{component} on {node.name}"
+    found = shown.explain(node, component)
+    title = f"{component} on {node.name}" if shown.part(node, component) else node.name
     link = el("a", "Documentation", href=found.link, target="_blank", rel="noopener") if found.link else None
     return fragment(
         el("button", "✕", class_="close", type="button", data_close="panel", aria_label="Close"),
@@ -323,23 +233,7 @@ def _controls(topology: Topology, seen: Observations, node: NodeRecord, componen
     if any(node.name in fault.nodes and not fault.is_permanent for fault in seen.faults_in_force):
         undo = msgspec.json.encode({"node": node.name}).decode()
         return el("p", el("button", "Restore", type="button", data_undo=undo, class_="primary"), class_="buttons")
-    part = component if component in node.components and node.name != "load-balancer" else None
-    if seen.system is not None:  # its one process is the node
-        part = None
-    target = Target(select=node.name, component=part)
-    faults = {
-        "Kill": Fault(fault="kill", target=target, at_s=0.0),
-        **({"Stop": Fault(fault="stop", target=target, at_s=0.0)} if part or seen.system else {}),
-        "Destroy": Fault(fault="kill", target=target, at_s=0.0, is_permanent=True),
-        "Freeze": Fault(fault="pause", target=target, at_s=0.0),
-        "Isolate": Fault(fault="partition", target=target, at_s=0.0),
-        "Slow down": Fault(fault="delay", target=target, at_s=0.0, latency_s=_SLOW_S),
-        "Lose packets": Fault(fault="packet-loss", target=target, at_s=0.0, share=_LOSS_SHARE),
-        "Throttle CPU": Fault(fault="throttle", target=target, at_s=0.0, share=_CPU_SHARE),
-    }
-    if part == "etcd":
-        members = Target(select="etcd")
-        faults["Slow down all members"] = Fault(fault="delay", target=members, source=members, latency_s=_SLOW_S)
+    faults = seen.shown.faults(Target(select=node.name, component=seen.shown.part(node, component)))
     return el(
         "p", [_button(label, fault) for label, fault in faults.items() if fits(topology, fault)], class_="buttons"
     )
@@ -364,7 +258,8 @@ def page(title: str, topology: Topology, *, controls: bool) -> str:
         el("button", "Save experiment", type="button", data_save="experiment", id="save"),
         el("button", "Save report", type="button", data_save="report"),
     ]
-    guide = _tour(topology) if controls and tour(topology) else None
+    stops = presentation_for(topology).tour(topology)
+    guide = _tour(stops) if controls and stops else None
     reopen = el("button", "Tour", type="button", id="open-tour") if guide else None
     undo = el("button", "Restore everything", type="button", data_undo="{}", id="restore")
     earliest = -int(HISTORY_S - VISIBLE_S)
@@ -421,8 +316,7 @@ def main(
     )
 
 
-def _tour(topology: Topology) -> Markup:
-    stops = tour(topology)
+def _tour(stops: Sequence[Step]) -> Markup:
     shown = []
     for number, step in enumerate(stops, start=1):
         action = None

@@ -11,8 +11,9 @@ from msgspec.structs import replace
 
 from ha.experiment.recording import Listener
 from ha.history import Event, Operation
-from ha.history.result import NodeRecord, SystemRecord
+from ha.history.result import NodeRecord
 from ha.live.observations import Observations
+from ha.live.presentation import presentation_for
 from ha.live.server import PORT, Server
 from ha.spec import Scenario
 from ha.spec.targets import Targets, added_nodes
@@ -49,7 +50,7 @@ async def watch(
     for name, role in added.items():
         like = next((node.components for node in nodes if node.role == role), ["etcd"])
         nodes.append(NodeRecord(name=name, role=role, address="", components=like))
-    seen = Observations(nodes, is_sparse=False, system=SystemRecord.of(topology), unused=added)
+    seen = Observations(nodes, presentation_for(topology), is_sparse=False, unused=added)
     server = Server(topology, seen, title=scenario.name, logs=directory / "logs", now_s=now_s, wall_clock=time)
     port, connections = await _listen()
     on_ready(f"http://{_ADDRESS}:{port}/")

@@ -8,8 +8,10 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ha.history.result import Result, Run
-from ha.report import repair, text
-from ha.report.finding import costs, finding
+from ha.report import text
+from ha.report.finding import costs, finding, suspect
+from ha.report.presentation import presentation_of
+from ha.report.text import Check
 
 
 class Conclusion(NamedTuple):
@@ -39,19 +41,25 @@ def caveats(result: Result) -> dict[str, list[str]]:
 
 def _what_held(result: Result) -> str:
     """Name only what was observed. Results of earlier releases have fewer checks."""
-    held = {claim.checker for claim in result.claims if claim.held}
     is_back = bool(result.faults or result.repair) and not result.down
-    if result.system is not None:
-        again = "serves again and " if is_back and "liveness" in held else ""
-        statement = f"The system {again}broke no promise: {', '.join(result.system.promises)}"
-    else:
-        kept = "lost only rolled-back writes" if repair.loss_of(result) else "lost no write"
-        observed = {
-            "serves again": is_back and "ready" in held,
-            "stayed linearizable": result.checks.linearizable,
-            kept: result.checks.lost_writes == 0,
-        }
-        verbs = [verb for verb, is_observed in observed.items() if is_observed]
-        statement = f"The cluster {text.enumeration(verbs, 'and') or 'failed no check'}"
-    unobserved = sum(check.held is None for check in text.checks(result))
+    held = {claim.checker for claim in result.claims if claim.held}
+    statement = presentation_of(result).what_held(held, is_back=is_back)
+    unobserved = sum(check.held is None for check in checks(result))
     return statement + (f"; {text.plural(unobserved, 'check')} could not be made" if unobserved else "")
+
+
+def checks(result: Result) -> list[Check]:
+    """Every check of the run: an expected violation first, then safety, then limits."""
+    claims = [Check(text.capitalized(claim.expectation), claim.measured, claim.held) for claim in result.claims]
+    return [*expected_violation(result), *presentation_of(result).safety(), *claims]
+
+
+def expected_violation(result: Result) -> list[Check]:
+    """The violation that the experiment expects to find, if it expects one. It decides the verdict."""
+    if result.expected_conviction is None:
+        return []
+    expectation = f"Expected: {result.expected_conviction} finds a violation of {suspect(result)}"
+    held = {"pass": True, "fail": False, "inconclusive": None}[result.verdict]
+    if result.repair is not None and result.expected_conviction in result.convicted_by:
+        held = True  # a step or a limit of the repair may still decide against the run
+    return [Check(expectation, "found" if held else "not found", held)]

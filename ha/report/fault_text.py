@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import inf
 
 from ha.check.causes import in_force, is_crash
-from ha.history import MemberSample
 from ha.history.result import FaultRecord, Run, Window
 from ha.report import text
-from ha.report.leadership import leaders_before, role_of
+from ha.report.leadership import leaders_before
+from ha.report.presentation import presentation_of
 from ha.spec.faults import INSTANT
 from ha.spec.kubernetes.certificates import EXPIRY
 from ha.spec.vocabulary import CLIENTS
@@ -38,14 +38,6 @@ _VICTIM_STATES: Mapping[str, str] = {
     "clock-offset": "on a wrong clock",
     "clock-rate": "on a wrong clock",
 }
-_PLURALS = {
-    "etcd": "etcd members",
-    "kube-apiserver": "API servers",
-    "kube-scheduler": "schedulers",
-    "kube-controller-manager": "controller-managers",
-    "kubelet": "kubelets",
-}
-_NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven")
 _CLAUSES_SHOWN = 2
 _MOMENT_S = 0.05
 _LONG_S = 1.0
@@ -54,13 +46,6 @@ _LONG_S = 1.0
 def victim_state(fault: str) -> str:
     """The state of a node that a fault hit. Completes "the node is"."""
     return _VICTIM_STATES.get(fault, "disturbed")
-
-
-def leader_node(run: Run, at_s: float) -> str | None:
-    """The node of the etcd member that led at a time."""
-    claims = (e for e in run.events if isinstance(e, MemberSample) and e.at_s <= at_s and e.leader == e.member)
-    latest = max(claims, key=lambda claim: (claim.term or 0, claim.at_s), default=None)
-    return None if latest is None else latest.node
 
 
 def describe(run: Run, faults: Sequence[FaultRecord], window: Window | None = None) -> str:
@@ -118,7 +103,8 @@ def _kind(fault: FaultRecord) -> tuple[str, bool, set[str]]:
 def _clause(run: Run, faults: Sequence[FaultRecord]) -> str:
     first = faults[0]
     hit = {node for fault in faults for node in fault.nodes}
-    subject = _subject(run, hit, first)
+    leaders = leaders_before(run.events, run.result.faults, first.injected_s)
+    subject = presentation_of(run.result).victims(hit, first, leaders)
     verb = "were" if len(hit) > 1 else "was"
     links = {link for fault in faults for link in fault.links}
     if links:
@@ -134,34 +120,6 @@ def _clause(run: Run, faults: Sequence[FaultRecord]) -> str:
     return f"{subject} {verb} {victim_state(first.fault)}{towards}{' for good' if first.is_permanent else ''}"
 
 
-def _system_subject(run: Run, hit: Collection[str], fault: FaultRecord) -> str:
-    if len(hit) == 1:
-        (node,) = hit
-        return f"the leader {node}" if node in leaders_before(run.events, run.result.faults, fault.injected_s) else node
-    roles = set(map(role_of, hit))
-    if len(roles) > 1:
-        return f"{_number(len(hit))} nodes"
-    total = sum(node.role in roles for node in run.result.nodes)
-    share = "all" if len(hit) == total else f"{_number(len(hit))} of {_number(total)}"
-    return f"{share} {roles.pop()} nodes"
-
-
-def _subject(run: Run, hit: Collection[str], fault: FaultRecord) -> str:
-    if run.result.system is not None:
-        return _system_subject(run, hit, fault)
-    component = fault.processes[0].rpartition("/")[2] if fault.processes else None
-    members = {node.name for node in run.result.nodes if "etcd" in node.components}
-    if len(hit) == 1:
-        (node,) = hit
-        if component in (None, "etcd") and len(members) > 1 and node == leader_node(run, fault.injected_s):
-            return "the etcd leader" if component else "the etcd leader's node"
-        return node if component in (None, node) else f"{component} on {node}"
-    if component in (None, "etcd") and members.issuperset(hit) and 2 * len(hit) >= len(members):
-        return f"{_number(len(hit))} of {_number(len(members))} etcd members"
-    things = "nodes" if component is None else _PLURALS.get(component, f"{component} processes")
-    return f"{_number(len(hit))} {things}"
-
-
 def _cut(links: Collection[tuple[str, str]], hit: set[str], nodes: set[str], subject_and_verb: str) -> str:
     """Only nodes that lose every link to the others, in both directions, are cut off."""
     pairs = {(min(link), max(link)) for link in links}
@@ -175,10 +133,6 @@ def _cut(links: Collection[tuple[str, str]], hit: set[str], nodes: set[str], sub
         return f"the link {ends} was cut"
     far = sorted({node for pair in pairs for node in pair} - hit)
     if is_mutual and pairs == {(min(a, b), max(a, b)) for a in hit for b in far}:
-        names = text.enumeration(far, "and") if len(far) < 3 else f"{_number(len(far))} nodes"
+        names = text.enumeration(far, "and") if len(far) < 3 else f"{text.number(len(far))} nodes"
         return f"{subject_and_verb} cut off from {names}"
-    return f"{_number(len(pairs))} links were cut" + ("" if is_mutual else " in one direction")
-
-
-def _number(n: int) -> str:
-    return _NUMBERS[n] if n < len(_NUMBERS) else str(n)
+    return f"{text.number(len(pairs))} links were cut" + ("" if is_mutual else " in one direction")

@@ -21,6 +21,8 @@ from ha.history import BackendChange, ComponentExit, LeaderClaim, MemberSample, 
 from ha.history.result import Claim, DegradedWindow, FaultRecord, Result, Run, Window
 from ha.report import clients, repair, text
 from ha.report.fault_text import describe
+from ha.report.leadership import leaders_by_role, statuses
+from ha.report.presentation import presentation_of
 from ha.spec import Checker
 
 _LONG_OUTAGE_S = 1.0
@@ -28,8 +30,7 @@ _SERVED_SHARE = 0.9
 """An operation group counts as available during an outage if this share of its requests succeeds."""
 _INCIDENTS_EXAMINED = 20
 _BUSY = "the machine was too busy, which adds to these figures"
-_SELF_EXPLANATORY = ("durability", "convergence", "liveness")
-"""For a user's system, these checkers measure in whole sentences."""
+_PROBE_PAUSE_S_MAX = 0.5
 _HALTING_STEPS = ("stop", "restart", "add-control-plane", "remove-control-plane")
 """A Node is expected to be NotReady during these."""
 
@@ -84,7 +85,12 @@ def _of_expected_violation(result: Result, expected: Checker) -> str:
         return f"{kind.title()} confirmed: {_violation(result, expected)}"
     if broken := [checker for checker in result.convicted_by if checker in OF_REPAIRS]:
         return text.capitalized(_violation(result, broken[0]))
-    return f"Expected {kind} not found in {text.suspect(result)}"
+    return f"Expected {kind} not found in {suspect(result)}"
+
+
+def suspect(result: Result) -> str:
+    """The program or procedure in which an experiment may expect a bug."""
+    return presentation_of(result).program if result.repair is None else "this procedure"
 
 
 def partial_outage(run: Run) -> list[str]:
@@ -152,6 +158,39 @@ def lost_nodes(run: Run) -> list[str]:
     return [f"{nodes} marked NotReady after {text.seconds(max(lost_s.values()) - since_s)}"]
 
 
+class Rivalry(NamedTuple):
+    """Several nodes of one role claimed to lead at once."""
+
+    nodes: list[str]
+    window: Window
+
+
+def rivalries(run: Run) -> list[Rivalry]:
+    """Return the times in which several nodes of one role claimed to lead.
+
+    Nodes are probed independently, so claims seem to overlap during a clean handover. Times that one probe and its
+    pause can explain are left out.
+    """
+    stale_s = presentation_of(run.result).probe_timeout_s + _PROBE_PAUSE_S_MAX
+    found: list[Rivalry] = []
+    since_s: dict[tuple[str, ...], float] = {}
+    end_s = max((event.at_s for event in run.events), default=0.0)
+    for at_s, nodes in [*statuses(run.events, run.result.faults), (end_s, {})]:
+        rivals = [tuple(names) for names in leaders_by_role(nodes).values() if names[1:]]
+        found += [Rivalry(list(names), Window(since_s[names], at_s)) for names in since_s if names not in rivals]
+        since_s = {names: since_s.get(names, at_s) for names in rivals}
+    return [one for one in found if one.window.end_s > run.result.ready_s and one.window.length_s > stale_s]
+
+
+def rival_clauses(run: Run) -> list[str]:
+    """Return a clause for the longest time with several leaders, if there was one."""
+    longest = max(rivalries(run), key=lambda one: one.window.length_s, default=None)
+    if longest is None:
+        return []
+    names = text.enumeration(longest.nodes, "and")
+    return [f"{names} claimed to lead at once for {text.seconds(longest.window.length_s)}"]
+
+
 def reactions(run: Run) -> list[str]:
     """Return a clause for each reason why Kubernetes ended components on purpose, such as a failed probe."""
     by_cause: dict[str, list[ComponentExit]] = {}
@@ -201,7 +240,7 @@ def _limit_of_stored(claim: Claim) -> tuple[str, str]:
 
 def _violation(result: Result, checker: Checker) -> str:
     claim = next((claim for claim in result.claims if claim.checker == checker and claim.held is False), None)
-    if result.system is not None and claim is not None and checker in _SELF_EXPLANATORY:
+    if claim is not None and checker in presentation_of(result).self_explanatory:
         return claim.measured
     if checker == "durability":
         return f"{text.plural(result.checks.lost_writes or 0, 'acknowledged write')} lost"

@@ -20,7 +20,9 @@ from ha.history import StepEvent
 from ha.history.result import FaultRecord, Result, Run
 from ha.report import repair
 from ha.report.aborted import is_aborted
-from ha.report.text import expected_violation, fault_title, safety
+from ha.report.conclusion import expected_violation
+from ha.report.presentation import presentation_of
+from ha.report.text import fault_title
 
 _NOT_XML = re.compile(r"[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
@@ -70,9 +72,7 @@ def _properties(suite: ET.Element, result: Result) -> None:
         "run_dir": result.run_dir,
         "repeat": result.repeat,
     }
-    if result.system is not None:
-        del values["timings"]
-        values["promises"] = " ".join(result.system.promises)
+    presentation_of(result).adjust_properties(values)
     if result.mutant is not None:
         values["mutant"] = result.mutant
     if result.trace_digest is not None:
@@ -107,7 +107,7 @@ def _always(result: Result) -> Iterator[_Case]:
         text = f"measured {claim.measured}"
         yield _Case("claims", claim.expectation, *_outcome(claim.held, text))
     explanation = "\n".join(result.checks.explanation)
-    for name, found, held in safety(result):
+    for name, found, held in presentation_of(result).safety():
         is_kept = held if result.verdict != "fail" else bool(held)  # earlier releases failed an undecided check
         yield _Case("safety", name, *_outcome(is_kept, f"{found}\n{explanation}".strip()))
     for fault in result.faults:

@@ -1,6 +1,7 @@
-"""Which nodes of a user's system were ready, and which claimed to lead, over time. Pure.
+"""Which nodes led, and which were ready, over time. Pure.
 
-A claim is only the result of a probe. The probe of a dead or frozen process may be pending, so a fault overrides it.
+A `MemberSample` has a term, which decides between rivals. A `LeaderClaim` is only the result of a probe, so all rivals
+count. The probe of a dead or frozen process may be pending, so a fault overrides it.
 """
 
 from __future__ import annotations
@@ -9,12 +10,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import inf
 from typing import NamedTuple
 
-from ha.history import Event, LeaderClaim, NodeReady
-from ha.history.result import FaultRecord, Run, Window
+from ha.history import Event, LeaderClaim, MemberSample, NodeReady
+from ha.history.result import FaultRecord
 from ha.report.observed import halted_windows
-from ha.report.text import enumeration, seconds
-
-_PROBE_PAUSE_S_MAX = 0.5
+from ha.report.text import enumeration
 
 
 class NodeStatus(NamedTuple):
@@ -27,13 +26,6 @@ class NodeStatus(NamedTuple):
     leads: bool = False
     is_halted: bool = False
     """A fault keeps its process dead or frozen."""
-
-
-class Rivalry(NamedTuple):
-    """Several nodes of one role claimed to lead at once."""
-
-    nodes: list[str]
-    window: Window
 
 
 def role_of(node: str) -> str:
@@ -71,37 +63,30 @@ def leaders_by_role(nodes: Mapping[str, NodeStatus]) -> dict[str, list[str]]:
     return found
 
 
-def leaders_before(events: Iterable[Event], faults: Sequence[FaultRecord], at_s: float) -> list[str]:
-    """Return the nodes of all roles that claimed to lead just before a time."""
+def leads(sample: MemberSample) -> bool:
+    return sample.reachable and sample.leader == sample.member
+
+
+def elected(latest: Iterable[MemberSample]) -> str | None:
+    """Return the node that leads the highest term, given the latest sample of each member."""
+    leader = max(filter(leads, latest), key=lambda sample: (sample.term or 0, sample.at_s), default=None)
+    return None if leader is None else leader.node
+
+
+def elections(events: Iterable[Event]) -> Iterator[tuple[float, str]]:
+    """Yield the leading node whenever one is seen. Earlier terms do not count: a restore starts them again."""
+    latest: dict[str, MemberSample] = {}
+    for sample in sorted((one for one in events if isinstance(one, MemberSample)), key=lambda one: one.at_s):
+        latest[sample.member] = sample
+        if node := elected(latest.values()):
+            yield sample.at_s, node
+
+
+def leaders_before(events: Sequence[Event], faults: Sequence[FaultRecord], at_s: float) -> list[str]:
+    """Return the last elected node, and the nodes of all roles that claimed to lead, just before a time."""
+    winners = [node for since_s, node in elections(events) if since_s <= at_s]
     earlier = [nodes for since_s, nodes in statuses(events, faults) if since_s < at_s]
-    return sorted(node for nodes in earlier[-1:] for node, status in nodes.items() if status.leads)
-
-
-def rivalries(run: Run) -> list[Rivalry]:
-    """Return the times in which several nodes of one role claimed to lead.
-
-    Nodes are probed independently, so claims seem to overlap during a clean handover. Times that one probe and its
-    pause can explain are left out.
-    """
-    if run.result.system is None:
-        return []
-    stale_s = run.result.system.timeout_s + _PROBE_PAUSE_S_MAX
-    found: list[Rivalry] = []
-    since_s: dict[tuple[str, ...], float] = {}
-    end_s = max((event.at_s for event in run.events), default=0.0)
-    for at_s, nodes in [*statuses(run.events, run.result.faults), (end_s, {})]:
-        rivals = [tuple(names) for names in leaders_by_role(nodes).values() if names[1:]]
-        found += [Rivalry(list(names), Window(since_s[names], at_s)) for names in since_s if names not in rivals]
-        since_s = {names: since_s.get(names, at_s) for names in rivals}
-    return [one for one in found if one.window.end_s > run.result.ready_s and one.window.length_s > stale_s]
-
-
-def rival_clauses(run: Run) -> list[str]:
-    """Return a clause for the longest time with several leaders, if there was one."""
-    longest = max(rivalries(run), key=lambda one: one.window.length_s, default=None)
-    if longest is None:
-        return []
-    return [f"{enumeration(longest.nodes, 'and')} claimed to lead at once for {seconds(longest.window.length_s)}"]
+    return winners[-1:] + sorted(node for nodes in earlier[-1:] for node, status in nodes.items() if status.leads)
 
 
 def claims_text(leaders: Sequence[str]) -> str:

@@ -20,11 +20,10 @@ from ha.check.summary import split_by_group
 from ha.history.result import Degradation, FaultRecord, Result, Run, Unavailability
 from ha.report import anomalies, clients, repair_page, sites, text
 from ha.report.charts import Chart, charts, table
-from ha.report.conclusion import caveats, conclusion
+from ha.report.conclusion import caveats, checks, conclusion
 from ha.report.counterexample import picture
-from ha.report.finding import partial_outage, reactions
+from ha.report.finding import partial_outage, reactions, rival_clauses
 from ha.report.lanes import span_of
-from ha.report.leadership import rival_clauses
 from ha.report.markup import (
     SIGN_CLASSES,
     Markup,
@@ -42,6 +41,7 @@ from ha.report.markup import (
     section,
     sign_cell,
 )
+from ha.report.presentation import presentation_of
 from ha.report.timeline import timeline
 from ha.report.topology import topology
 from ha.spec.faults import INSTANT
@@ -148,10 +148,9 @@ def _tiles(result: Result) -> Markup:
         ("Read latency", text.milliseconds(read.p50_ms if read else None), _p99(read.p99_ms if read else None)),
         _cost(result),
     ]
-    if result.system is not None:  # it has only the operations and checks of its promises
-        tiles = [
-            tile for tile in tiles if tile[1] != "—" or (tile[0] == "Lost writes" and text.counts_lost_writes(result))
-        ]
+    shown = presentation_of(result)
+    if not shown.shows_unmeasured:
+        tiles = [tile for tile in tiles if tile[1] != "—" or (tile[0] == "Lost writes" and shown.counts_lost_writes)]
     cells = [el("div", el("dt", name), el("dd", value, el("small", small))) for name, value, small in tiles]
     return el("dl", cells, class_="tiles of-run")
 
@@ -186,11 +185,11 @@ def _is_longest_open(found: Unavailability) -> bool:
 def _lost_writes(result: Result) -> tuple[str, str]:
     write = result.operations.get("write")
     lost = result.checks.lost_writes
-    if write is None or lost is None or not text.counts_lost_writes(result):
+    if write is None or lost is None or not presentation_of(result).counts_lost_writes:
         return "—", "not checked"
     if result.repair is not None and result.repair.loss is not None:
         return text.count(lost), "besides the discarded ones"
-    return text.count(lost), "from the set" if result.system else f"of {text.count(write.ok)} acknowledged"
+    return text.count(lost), presentation_of(result).lost_from.format(writes=text.count(write.ok))
 
 
 def _p99(value: float | None) -> str:
@@ -216,7 +215,7 @@ def _timeline_lead(result: Result) -> str:
 
 def _checks(result: Result) -> Markup:
     """Failed and unmeasured checks, the violation that explains them, and the others on request."""
-    every = text.checks(result)
+    every = checks(result)
     passed = [check for check in every if check.held]
     others = [check for check in every if not check.held]
     drawn = anomalies.figures(anomalies.of_run(result))
@@ -229,10 +228,10 @@ def _checks(result: Result) -> Markup:
     )
 
 
-def _check_table(checks: Sequence[text.Check]) -> Markup:
+def _check_table(listed: Sequence[text.Check]) -> Markup:
     rows = [
         [sign_cell(*text.outcome(check.held)), el("td", check.expectation), el("td", check.measured)]
-        for check in checks
+        for check in listed
     ]
     return grid(["", "Check", "Measured"], rows, signs=True)
 
@@ -285,7 +284,7 @@ def _recovery(result: Result) -> Markup:
 
 
 def _phase_bars(result: Result, longest_s: float) -> Markup:
-    rows, names = text.recovery_phases(result), text.phase_names(is_system=result.system is not None)
+    rows, names = text.recovery_phases(result), presentation_of(result).phases
     if not rows:
         return el("p", "No phase of recovery applies.", class_="note")
     bars = [fragment(_phase_label(names[row.phase], row), _phase_bar(names[row.phase], row, longest_s)) for row in rows]
@@ -443,34 +442,19 @@ def _environment(result: Result, places: list[str]) -> Markup:
         ("world", result.world),
         *([("network", result.network)] if result.network else []),
         *([("sites", "; ".join(places))] if places else []),
-        *_programs(result),
+        *presentation_of(result).facts(),
         ("seed", str(result.seed)),
         ("load", text.arrivals(result.arrivals)),
     ]
     if result.wall_s is not None and result.trace_digest is not None:
         facts += [("real time", text.seconds(result.wall_s)), ("digest", result.trace_digest)]
-    timings = ((name.replace("_", " "), text.seconds(value)) for name, value in result.timings_s.items())
-    tables: dict[str, Iterable[tuple[str, str]]] = {"Run": facts, "Machine and versions": place}
-    if result.system is None:
-        tables[f"Timings: {result.timings}"] = timings
     return fragment(
         el("pre", result.repeat),
         el("p", _SIMULATED, class_="note") if result.wall_s is not None else None,
         el("p", "Files: ", el("code", result.run_dir)),
-        fact_columns(tables),
+        fact_columns({"Run": facts, "Machine and versions": place, **presentation_of(result).tables()}),
         _memory(result) if result.memory_bytes else None,
     )
-
-
-def _programs(result: Result) -> list[tuple[str, str]]:
-    if result.system is not None:
-        return [("client", result.system.client), ("promises", ", ".join(result.system.promises))]
-    has_balancer = any(node.role == "load-balancer" for node in result.nodes)
-    return [
-        *([("behaviour", result.behaviour)] if result.behaviour else []),
-        ("etcd", result.engine),
-        *([("load balancer", text.load_balancer(result))] if has_balancer else []),
-    ]
 
 
 def _memory(result: Result) -> Markup:

@@ -22,7 +22,6 @@ from ha.report.lanes import (
     Span,
     State,
     bucket_s,
-    component_lanes,
     covered,
     degradation_segment,
     fault_lanes,
@@ -32,6 +31,7 @@ from ha.report.lanes import (
     success,
 )
 from ha.report.observed import events_of, merged
+from ha.report.presentation import presentation_of
 from ha.report.text import GROUPS, seconds
 
 _STEP_STATES: dict[str, State] = {"ok": "step", "refused": "part", "interrupted": "unknown"}
@@ -44,7 +44,7 @@ def lane_groups(run: Run) -> list[LaneGroup]:
         LaneGroup("Faults", fault_lanes(run.result.faults, span)),
         LaneGroup("Steps", step_lanes(steps_of(run.events), span)),
         LaneGroup("Clients", [*_clients(run, span), *_loss(run.result, span)], folds=False),
-        *component_lanes(events_of(run), span, run.result.faults),
+        *presentation_of(run.result).lanes(events_of(run), span, run.result.faults),
     ]
     return [group for group in groups if group.lanes]
 

@@ -7,9 +7,10 @@ from collections.abc import Mapping
 from statistics import median
 
 from ha.check.summary import ended_s, group_of
-from ha.history import MemberSample, SitesMeasured
+from ha.history import SitesMeasured
 from ha.history.result import Run
 from ha.report import text
+from ha.report.leadership import elections
 from ha.spec.vocabulary import CLIENTS
 
 _WRITES_MIN = 10
@@ -29,15 +30,12 @@ def summary(run: Run) -> list[str]:
 
 
 def write_medians_s(run: Run, sites: Mapping[str, str]) -> dict[str, float]:
-    """Return the median latency of successful writes, by the site of the etcd leader. `sites`: by node."""
-    leaders: list[MemberSample] = []
-    for event in (one for one in run.events if isinstance(one, MemberSample) and one.leader == one.member):
-        if not leaders or (event.term or 0) > (leaders[-1].term or 0):
-            leaders.append(event)
-    starts_s = [one.at_s for one in leaders]
+    """Return the median latency of successful writes, by the site of the elected leader. `sites`: by node."""
+    leaders = list(elections(run.events))
+    starts_s = [at_s for at_s, _ in leaders]
     latencies: dict[str, list[float]] = {}
     for one in run.operations:
         turn = bisect_right(starts_s, one.invoked_s)
-        if turn and one.outcome == "ok" and group_of(one) == "write" and (site := sites.get(leaders[turn - 1].node)):
+        if turn and one.outcome == "ok" and group_of(one) == "write" and (site := sites.get(leaders[turn - 1][1])):
             latencies.setdefault(site, []).append(ended_s(one) - one.invoked_s)
     return {site: median(found) for site, found in latencies.items() if len(found) >= _WRITES_MIN}

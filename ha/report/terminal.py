@@ -23,10 +23,10 @@ from ha.check.repair import steps_of
 from ha.history import StepEvent
 from ha.history.result import Recovery, Result, Run, Unavailability
 from ha.report import anomalies, clients, repair, sites, text
-from ha.report.conclusion import Conclusion, caveats, conclusion
-from ha.report.finding import lost_nodes, partial_outage, reactions
+from ha.report.conclusion import Conclusion, caveats, checks, conclusion
+from ha.report.finding import lost_nodes, partial_outage, reactions, rival_clauses
 from ha.report.lanes import Span, span_of
-from ha.report.leadership import rival_clauses
+from ha.report.presentation import presentation_of
 from ha.spec import PHASES
 
 LINES = 22
@@ -37,7 +37,6 @@ _VERDICT_STYLES = {"pass": "bold green", "fail": "bold red", "inconclusive": "bo
 _SIGN_STYLES = {"✓": "green", "✗": "red", "?": "yellow"}
 _TEXT_COLUMNS = 66
 _FAILED_CHECKS_SHOWN = 4
-_PROMISE_LINES = 3
 _FAULT_COLUMNS = 3
 """Recovery from more faults than this is shown as the worst of all."""
 _VIOLATIONS_SHOWN = 3
@@ -190,7 +189,9 @@ def _clients(result: Result, shown: Sequence[str]) -> list[Text]:
     lines = []
     for group, counts in text.operations(result):
         lost = f", {text.lost_writes(result.checks.lost_writes)}" if group == "write" else ""
-        if not text.counts_lost_writes(result) or (repair.loss_of(result) and result.checks.lost_writes == 0):
+        if not presentation_of(result).counts_lost_writes or (
+            repair.loss_of(result) and result.checks.lost_writes == 0
+        ):
             lost = ""  # the loss of a rollback has its own row
         unknown = f", {text.count(counts.info)} unknown" if counts.info else ""
         outage = _outage(result.unavailability.get(group))
@@ -214,7 +215,7 @@ def _outage(found: Unavailability | None) -> str:
 
 
 def _recovery_lines(result: Result) -> list[Text]:
-    names = text.phase_names(is_system=result.system is not None)
+    names = presentation_of(result).phases
     lines = []
     for row in text.recovery_phases(result):
         line = Text(f"{text.seconds(row.taken_s):>8}  {names[row.phase]}")
@@ -228,22 +229,22 @@ def _recovery_lines(result: Result) -> list[Text]:
 
 def _check_lines(result: Result) -> list[Text]:
     """Failed and unmeasured checks, and how many passed."""
-    checks = text.checks(result)
-    passed = [check for check in checks if check.held]
-    others = sorted((check for check in checks if not check.held), key=lambda check: check.held is None)
+    every = checks(result)
+    passed = [check for check in every if check.held]
+    others = sorted((check for check in every if not check.held), key=lambda check: check.held is None)
     lines = [
         Text.assemble(mark(text.outcome(check.held)[0]), f" {check.expectation}: {check.measured}")
         for check in others[:_FAILED_CHECKS_SHOWN]
     ]
     more = f"{len(others) - len(lines)} more did not pass, " if len(others) > len(lines) else ""
-    if result.system is not None and others:  # the broken promise is what its user came for
+    if others and (room := presentation_of(result).failed_check_lines) > 1:
         sign = text.outcome(others[0].held)[0]
         words = f"{others[0].expectation}: {others[0].measured}"
-        first, *rest = wrap(words, _TEXT_COLUMNS - 2, max_lines=_PROMISE_LINES, placeholder="…", break_on_hyphens=False)
+        first, *rest = wrap(words, _TEXT_COLUMNS - 2, max_lines=room, placeholder="…", break_on_hyphens=False)
         lines[:1] = [Text.assemble(mark(sign), f" {first}"), *(Text(f"  {part}") for part in rest)]
     for line in lines:
         line.truncate(_TEXT_COLUMNS, overflow="ellipsis")
-    return [*lines, Text(f"{more}{len(passed)} of {len(checks)} passed (-v lists them)")]
+    return [*lines, Text(f"{more}{len(passed)} of {len(every)} passed (-v lists them)")]
 
 
 def _short_path(path: str) -> str:
@@ -283,7 +284,7 @@ def details(result: Result, steps: Sequence[StepEvent] = ()) -> RenderableType:
 
 def _checks(result: Result) -> Table:
     table = plain_table("", "check", "measured")
-    for check in text.checks(result):
+    for check in checks(result):
         table.add_row(mark(text.outcome(check.held)[0]), Text(check.expectation), Text(check.measured))
     return table
 
@@ -337,7 +338,7 @@ def _recovery(result: Result) -> Table | None:
     for phase in PHASES:
         values = [_phase(phase, recoveries)] if combined else [_phase(phase, [one]) for one in recoveries]
         if any(value != text.seconds(None) for value in values):
-            table.add_row(text.phase_names(is_system=result.system is not None)[phase], *values)
+            table.add_row(presentation_of(result).phases[phase], *values)
     return table if table.row_count else None
 
 
@@ -377,7 +378,7 @@ def _environment(result: Result) -> Table:
     table.add_row(Text("ready in", style="dim"), Text(text.seconds(result.ready_s) + memory))
     if result.arrivals:
         table.add_row(Text("load", style="dim"), Text(text.arrivals(result.arrivals), overflow="fold"))
-    label, value = ("timings", result.timings) if result.system is None else ("client", result.system.client)
+    label, value = presentation_of(result).setting
     table.add_row(Text(label, style="dim"), Text(f"{value} · seed {result.seed} · {text.world(result)}"))
     if result.mutant is not None:
         table.add_row(Text("mutant", style="dim"), Text(f"{result.mutant} (a planted bug)", style="yellow"))

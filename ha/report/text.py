@@ -43,8 +43,6 @@ PHASES = {
     "pods_running_elsewhere": "Pods run on other nodes",
 }
 
-_SYSTEM_PHASES = PHASES | {"raft_election": "A node claims to lead"}
-
 GROUPS: dict[str, str] = {
     "write": "writes",
     "read": "reads",
@@ -62,6 +60,7 @@ NOT_REACHED = "not reached"
 
 WATCH_COLUMNS = ("watchers", "events", "bookmarks", "resumed", "lost", "compacted")
 
+_NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven")
 _MIB = 1 << 20
 
 
@@ -110,6 +109,10 @@ def machine_facts(machine: Machine, versions: Mapping[str, str]) -> list[tuple[s
 
 def count(value: int) -> str:
     return f"{value:,}"
+
+
+def number(n: int) -> str:
+    return _NUMBERS[n] if n < len(_NUMBERS) else str(n)
 
 
 def plural(n: int, noun: str) -> str:
@@ -217,11 +220,6 @@ class PhaseRow(NamedTuple):
     note: str = ""
 
 
-def phase_names(*, is_system: bool) -> Mapping[str, str]:
-    """Return the phases in words, for a user's system or for Kubernetes."""
-    return _SYSTEM_PHASES if is_system else PHASES
-
-
 def recovery_phases(result: Result) -> list[PhaseRow]:
     """Return the phases that apply, in the order in which they ended. Of several faults, each shows the worst."""
     rows = (phase_row(phase, result.recoveries) for phase in PHASES)
@@ -286,39 +284,10 @@ def outcome(held: bool | None) -> tuple[str, str]:  # noqa: FBT001  (it is what 
     return ("✓", "passed") if held else ("✗", "failed")
 
 
-def checks(result: Result) -> list[Check]:
-    """Every check of the run: an expected violation first, then safety, then limits."""
-    claims = [Check(capitalized(claim.expectation), claim.measured, claim.held) for claim in result.claims]
-    return [*expected_violation(result), *safety(result), *claims]
-
-
 def violation_count(result: Result) -> int:
     """Return the number of violations. A result explains only the first few of each claim."""
     unexplained = (max(0, (one.count or 0) - EXPLAINED) for one in result.claims if not one.anomalies)
     return len(result.checks.explanation) + sum(unexplained)
-
-
-def expected_violation(result: Result) -> list[Check]:
-    """The violation that the experiment expects to find, if it expects one. It decides the verdict."""
-    if result.expected_conviction is None:
-        return []
-    expectation = f"Expected: {result.expected_conviction} finds a violation of {suspect(result)}"
-    held = {"pass": True, "fail": False, "inconclusive": None}[result.verdict]
-    if result.repair is not None and result.expected_conviction in result.convicted_by:
-        held = True  # a step or a limit of the repair may still decide against the run
-    return [Check(expectation, "found" if held else "not found", held)]
-
-
-def suspect(result: Result) -> str:
-    """The program or procedure in which an experiment may expect a bug."""
-    if result.repair is not None:
-        return "this procedure"
-    return result.engine if result.system is None else result.topology
-
-
-def counts_lost_writes(result: Result) -> bool:
-    """Report whether the run checks durability. Of a user's system, only its promises are checked."""
-    return result.system is None or "durable" in result.system.promises
 
 
 def lost_writes(found: int | None) -> str:
@@ -326,21 +295,6 @@ def lost_writes(found: int | None) -> str:
     if found is None:
         return "not checked"
     return f"{count(found)} lost" if found else "none lost"
-
-
-def safety(result: Result) -> list[Check]:
-    """Linearizability and durability. Empty for a user's system, whose promises are claims."""
-    if result.system is not None:
-        return []
-    found = result.checks
-    linearizable = {True: "linearizable", False: "not linearizable", None: "undecided"}[found.linearizable]
-    method = f" ({found.method})" if found.method else ""
-    none_lost = None if found.lost_writes is None else found.lost_writes == 0
-    besides = ", except by the rollback" if result.repair and result.repair.loss else ""
-    return [
-        Check("The history is linearizable", linearizable + method, found.linearizable),
-        Check(f"No acknowledged write is lost{besides}", lost_writes(found.lost_writes), none_lost),
-    ]
 
 
 # -- faults ------------------------------------------------------------------------------------------------

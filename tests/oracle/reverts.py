@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ha.check import availability, degradation, recovery
 from ha.cluster.observer import Observer
-from ha.report import fault_text
+from ha.report.kubernetes.presentation import Kubernetes
 from ha.world.holds import Holds
 
 
@@ -42,8 +42,10 @@ def _observer(patch):
 
 def _wording(patch):
     """Every process is called a node."""
-    subject = fault_text._subject
-    patch.setattr(fault_text, "_subject", lambda run, hit, fault: subject(run, hit, replace(fault, processes=[])))
+    victims = Kubernetes.victims
+    patch.setattr(
+        Kubernetes, "victims", lambda self, hit, fault, led: victims(self, hit, replace(fault, processes=[]), led)
+    )
 
 
 def _order(patch):

@@ -12,6 +12,7 @@ from ha.history.result import Window
 from ha.report import text
 from ha.report.lanes import Lane, Segment, Span, State
 from ha.report.markup import Markup, el, fragment, grid
+from ha.report.presentation import presentation_type
 from ha.report.strips import moments
 from ha.report.timeline import axis, backdrop, draw_lane
 
@@ -129,8 +130,8 @@ def _topology(
     groups: Sequence[str],
     span: Span,
 ) -> Markup:
-    is_system = topology.system is not None
-    hit = _machines_hit(found, "the leader" if is_system else "the etcd leader")
+    shown = presentation_type(topology.system_name)
+    hit = _machines_hit(found, shown.leader)
     heading = el("div", el("h3", topology.name), el("span", hit, class_="muted"), class_="lane")
     if topology.name in row.obstacles:
         return el("div", heading, el("p", f"Not possible: {row.obstacles[topology.name]}"), class_="lane-group")
@@ -139,7 +140,7 @@ def _topology(
         for group in groups
     ]
     marks = [
-        moments(text.phase_names(is_system=is_system)[phase], taken_s, span.end_s)
+        moments(shown.phases[phase], taken_s, span.end_s)
         for phase in _PHASES
         if (taken_s := [run.recovery_s[phase] for run in found if phase in run.recovery_s])
     ]

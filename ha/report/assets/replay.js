@@ -53,7 +53,7 @@ function showMoment(moment) {
 async function refreshPanel() {
   if (!selected) return;
   const { node, component } = selected;
-  show("panel", panels[node + "/" + (component || "")] || panels[node + "/Pods"]);
+  show("panel", panels[node + "/" + (component || "")] || panels[node + "/*"]);
   $("panel").hidden = false;
 }
 

@@ -4,9 +4,12 @@ import msgspec
 
 from ha.history import FaultEvent, Operation
 from ha.live.observations import Observations
+from ha.live.presentation import live_presentation
 from ha.spec import Topology
 from ha.spec.load import load_topology
 from tests.unit.report.sample import sample
+
+KUBERNETES = live_presentation("kubernetes", None)
 
 
 def stacked() -> Topology:
@@ -22,7 +25,7 @@ def fault_event(fault: str, at_s: float, **fields: object) -> FaultEvent:
 def observed(until_s: float) -> Observations:
     """Feed everything that was visible at a time, in steps of 0.2 s."""
     run = sample()
-    seen = Observations(run.result.nodes, is_sparse=False)
+    seen = Observations(run.result.nodes, KUBERNETES, is_sparse=False)
     events = sorted(run.events, key=lambda event: event.at_s)
     operations = sorted(run.operations, key=_ended_s)
     now_s = 0.0

@@ -2,7 +2,7 @@ from msgspec.structs import replace
 
 from ha.history import MemberSample, PodChange
 from ha.live.observations import HISTORY_S, Observations
-from tests.unit.live.sample import fault_event, observed
+from tests.unit.live.sample import KUBERNETES, fault_event, observed
 from tests.unit.report.sample import BOOT_S, END_S, KILL_S, VICTIM, sample
 
 
@@ -37,7 +37,7 @@ def test_what_is_observed_first_is_not_new() -> None:
 
 
 def test_history_keeps_the_state_at_its_begin_and_forgets_deleted_pods() -> None:
-    seen = Observations([], is_sparse=True)
+    seen = Observations([], KUBERNETES, is_sparse=True)
     member = MemberSample(at_s=1.0, member="a", node="a", reachable=True, term=1, leader="a")
     seen.event(member)
     for at_s, deleted in ((2.0, False), (3.0, True)):

@@ -16,7 +16,7 @@ from ha.live.snapshot import snapshot
 from ha.report.membership import added_nodes, ended_s
 from ha.spec import Fault, Step, Target
 from ha.spec.load import load_scenario
-from tests.unit.live.sample import stacked
+from tests.unit.live.sample import KUBERNETES, stacked
 from tests.unit.live.test_server import HOST, OWNER, send
 from tests.unit.report.repair_sample import FAILED, MARKUP, NEW, STEPS, SURVIVORS, repaired
 from tests.unit.report.sample import VICTIM
@@ -25,7 +25,7 @@ RUN = repaired()
 
 
 def observed(until_s: float) -> Observations:
-    seen = Observations(RUN.result.nodes, is_sparse=False, unused=added_nodes(RUN.events))
+    seen = Observations(RUN.result.nodes, KUBERNETES, is_sparse=False, unused=added_nodes(RUN.events))
     for event in sorted(RUN.events, key=ended_s):
         if ended_s(event) <= until_s:
             seen.event(event)

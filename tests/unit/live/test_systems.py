@@ -13,6 +13,7 @@ from ha.custom.keep import describe
 from ha.history import Operation
 from ha.live import replay, saved, view
 from ha.live.observations import Observations
+from ha.live.presentation import presentation_for
 from ha.live.snapshot import health, snapshot
 from ha.spec import Fault, Target
 from ha.spec.load import load
@@ -26,7 +27,7 @@ from tests.unit.report.views import Page, printed
 def observed(until_s: float, fault: str = "partition", role: str = "server") -> Observations:
     """The events up to a time, and a client that is served."""
     run = system_run(fault, role)
-    seen = Observations(run.result.nodes, is_sparse=True, system=run.result.system)
+    seen = Observations(run.result.nodes, presentation_for(system(role)), is_sparse=True)
     for event in run.events:
         if event.at_s <= until_s:
             seen.event(event)

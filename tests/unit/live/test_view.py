@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from ha.live import view
-from ha.live.guide import COMPONENTS, tour
+from ha.live.kubernetes.guide import COMPONENTS, tour
 from ha.report.markup import Markup
 from ha.spec.catalogue import catalogue
 from ha.spec.load import load_topology

@@ -1,6 +1,7 @@
 from ha.history import Event, Operation, PhaseEvent
 from ha.live.observations import Observations
 from ha.live.watched_run import _Tee
+from tests.unit.live.sample import KUBERNETES
 
 
 class Record:
@@ -16,7 +17,7 @@ class Record:
 
 def test_page_shows_a_run_on_its_own_clock_and_leaves_the_record_unchanged() -> None:
     """The page is opened before the run starts: here 10 s before."""
-    record, seen = Record(), Observations([], is_sparse=False)
+    record, seen = Record(), Observations([], KUBERNETES, is_sparse=False)
     tee = _Tee(seen, record, lambda: 10.5)
     tee.event(PhaseEvent(at_s=0.5, phase="up"))
     write = Operation(

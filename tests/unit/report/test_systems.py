@@ -10,9 +10,9 @@ from ha.compare.report import page as comparison_page
 from ha.history import LeaderClaim
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult
 from ha.history.result import Checks, Result, SystemRecord, Window
-from ha.report import junit, page, terminal, text
-from ha.report.finding import finding
-from ha.report.leadership import Rivalry, rivalries
+from ha.report import junit, page, terminal
+from ha.report.conclusion import checks
+from ha.report.finding import Rivalry, finding, rivalries
 from ha.report.run_lanes import lane_groups
 from ha.spec import Scenario
 from ha.spec.custom.file import default_experiment
@@ -75,7 +75,7 @@ def test_a_leader_command_that_hangs_explains_a_longer_overlap():
 
 def test_only_claims_count_as_checks():
     run = system_run(promises=["serializable"])
-    assert text.checks(run.result) == []
+    assert checks(run.result) == []
     assert b".safety" not in junit.render(run)
     assert "Lost writes" not in Page(page.render(run)).words
 

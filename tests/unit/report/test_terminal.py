@@ -15,6 +15,7 @@ from ha.history.result import (
     WatchCounts,
 )
 from ha.report import text
+from ha.report.conclusion import checks
 from ha.report.terminal import LINES, details, summary
 from tests.unit.report.sample import sample
 from tests.unit.report.views import printed
@@ -78,7 +79,7 @@ def test_summary_lists_only_checks_that_did_not_pass() -> None:
 
 def test_details_list_every_check_and_fault() -> None:
     seen = printed(details(RESULT), width=200)
-    for check in text.checks(RESULT):
+    for check in checks(RESULT):
         assert check.expectation in seen
     assert "control-plane-2: SIGKILL, 3 exited" in seen
 

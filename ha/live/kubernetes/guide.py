@@ -2,24 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Literal, NamedTuple
+from typing import Literal
 
 from ha.cluster.ports import API_SERVER, ETCD_CLIENT, KUBE_PROXY, LOAD_BALANCER_STATS
-from ha.history.result import NodeRecord, SystemRecord
+from ha.history.result import NodeRecord
+from ha.live.presentation import Explanation, Step
 from ha.spec import Fault, FaultName, Target, Topology
 from ha.spec.durations import format_duration
 from ha.spec.kubernetes.engines import engine_of
 
 _KUBERNETES = "https://kubernetes.io/docs"
-
-
-class Explanation(NamedTuple):
-    """`command` shows the state of the component in a terminal. It may contain {node}, {scheme} and {address}."""
-
-    text: str
-    link: str
-    command: str
 
 
 COMPONENTS = {
@@ -123,30 +115,8 @@ def explain(node: NodeRecord, component: str | None, *, insecure: bool = False) 
     return found._replace(command=found.command.format(node=node.name, scheme=scheme, address=node.address))
 
 
-def explain_system(node: NodeRecord, system: SystemRecord) -> Explanation:
-    """Describe a node of a user's system."""
-    place = f", at {node.address}" if node.address else ""
-    clients = f" The {system.client} clients connect to it." if node.role == system.client_role else ""
-    return Explanation(f"A node of the role {node.role}{place}.{clients}", link="", command="")
-
-
 def _fault(name: FaultName, select: str, take: Literal["one", "majority", "all"] = "all") -> Fault:
     return Fault(fault=name, target=Target(select=select, take=take), at_s=0.0)
-
-
-class Step(NamedTuple):
-    """One step of the tour. Its texts may contain the fields of `_facts`.
-
-    Without a fault its button restores everything, and without a label it has none.
-    """
-
-    title: str
-    text: str
-    look_for: str
-    label: str = ""
-    fault: Fault | None = None
-    needs: Callable[[Topology], bool] = lambda _: True
-    """Whether a topology can show it."""
 
 
 def _has_quorum(topology: Topology) -> bool:
@@ -233,9 +203,7 @@ _STEPS = (
 
 
 def tour(topology: Topology) -> list[Step]:
-    """The steps that this topology can show. The tour explains Kubernetes, so a user's system has none."""
-    if topology.system is not None:
-        return []
+    """The steps that this topology can show."""
     facts = _facts(topology)
     return [
         step._replace(text=step.text.format(**facts), look_for=step.look_for.format(**facts))
