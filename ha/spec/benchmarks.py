@@ -69,7 +69,7 @@ class Benchmark(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only
         """Return the experiments that the file names, by the path of their field."""
         return {}
 
-    def check(self, present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:
         """Report what types cannot express. `present`: the paths of all fields that the file sets."""
 
 
@@ -137,7 +137,7 @@ class Api(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True)
     watchers: Annotated[int, Meta(ge=1, le=1000, description="The number of watches that get each change.")] = 100
     object_bytes: Annotated[int, Meta(ge=1, le=100_000, description="The data of each ConfigMap.")] = 1024
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         if self.shape.store_alone:
             report("topology", f"{self.shape.name!r} has no API server", allowed="a topology with a control plane")
 
@@ -173,7 +173,7 @@ class BringUp(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
         real = {f"real[{i}].topology": case.topology for i, case in enumerate(self.real)}
         return {f"of[{i}]": name for i, name in enumerate(self.topology_names)} | real
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         report_duplicates(self.topology_names, "of", "topology", report)
         report_duplicates([case.topology for case in self.real], "real", "topology", report, field=".topology")
         for i, case in enumerate(self.real):
@@ -231,7 +231,7 @@ class CheckerSpeed(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=T
         str, Meta(max_length=500, description="The checker behind the recorded results, and where and when it ran.")
     ] = ""
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         report_duplicates([case.title for case in self.cases], "cases", "history", report)
         known = [(case.operations, case.series) for case in self.cases]
         for i, case in enumerate(self.cases):
@@ -301,7 +301,7 @@ class Failover(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=True, kw
         name="every", default=0.002
     )
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         _check_store_alone(self.shape, "topology", report)
         if self.shape.count("etcd") < 3:
             message = f"{self.shape.name!r} does not survive the loss of its leader"
@@ -346,7 +346,7 @@ class LoadBalancing(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_
         16_000_000
     )
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         topology = self.shape
         if not topology.count("load-balancer"):
             report("topology", f"{topology.name!r} has no load balancer", allowed="several control-plane nodes")
@@ -381,7 +381,7 @@ class Memory(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     ] = None
     real: Annotated[RealMemory | None, Meta(description=f"A further case. {_IF_INSTALLED}")] = None
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         check_control_plane(self.shape, report)
         if self.real is not None:
             rules.topology(override_topology(self.shape, real=True), below("real", report))
@@ -401,7 +401,7 @@ class Mutants(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=True, kw_
     )
     faults_at_most: Annotated[int, Meta(ge=0, description="Target: the median number of faults after shrinking.")] = 4
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         rules.simulated(self.shape, report, "topology")
 
 
@@ -445,7 +445,7 @@ class SimulationSpeed(Benchmark, frozen=True, forbid_unknown_fields=True, kw_onl
     def references(self) -> Mapping[str, str]:
         return {f"cases[{i}].topology": case.topology for i, case in enumerate(self.cases)}
 
-    def check(self, present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:
         report_duplicates([case.name for case in self.cases], "cases", "name", report, field=".name")
         for i, case in enumerate(self.cases):
             path = f"cases[{i}]"
@@ -495,6 +495,6 @@ class StoreThroughput(TimedBenchmark, frozen=True, forbid_unknown_fields=True, k
     value_bytes: Annotated[int, Meta(ge=1, le=1_000_000, description="The size of each value.")] = 1024
     keys: Annotated[int, Meta(ge=1, le=100_000, description="The number of keys, all written in advance.")] = 1000
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         _check_store_alone(self.shape, "topology", report)
         report_duplicates([case.title for case in self.cases], "cases", "case", report)

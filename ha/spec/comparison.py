@@ -192,7 +192,7 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         rules.combination(shape, self.scenario(shape, failure).experiment, problems.report)
         return problems.found[0].message if problems.found else None
 
-    def check(self, present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:
         report_duplicates([shape.name for shape in self.shapes], "of", self.shapes[0].rules.duplicate_noun, report)
         report_duplicates([failure.title for failure in self.failures], "failures", "title", report, field=".title")
         for i, failure in enumerate(self.failures):

@@ -30,5 +30,5 @@ class Mutations(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=True, k
         85.0
     )
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         rules.simulated(self.shape, report, "topology")

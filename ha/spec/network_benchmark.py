@@ -42,5 +42,5 @@ class NetworkBenchmark(Benchmark, frozen=True, forbid_unknown_fields=True, kw_on
         Meta(description="Target: the error of the delay and of the loss, as a share of what was injected."),
     ] = None
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         report_duplicates([str(count) for count in self.connections], "connections", "load", report)

@@ -37,7 +37,7 @@ class Scale(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Period, Meta(description="Target: the 99th percentile of the latency of requests for a single object.")
     ] = field(name="api_p99_at_most", default=1.0)
 
-    def check(self, _present: Mapping[str, int], report: Report, /) -> None:
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
         check_control_plane(self.shape, report)
         report_duplicates([case.title for case in self.cases], "cases", "case", report)
         for i, case in enumerate(self.cases):

@@ -104,9 +104,12 @@ class LineError(ValueError):
         return bad_line(source, self.number, self.reason, line.encode("utf-8", "replace"), self.allowed)
 
 
+def excerpt(line: bytes) -> str:
+    text = line.decode("utf-8", "replace").strip()
+    return repr(text if len(text) <= _MAX_CHARACTERS else text[: _MAX_CHARACTERS - 3] + "...")
+
+
 def bad_line(source: str, number: int, reason: str, line: bytes, allowed: str) -> HistoryFormatError:
     """The error for an invalid line."""
-    text = line.decode("utf-8", "replace").strip()
-    shown = text if len(text) <= _MAX_CHARACTERS else text[: _MAX_CHARACTERS - 3] + "..."
     reason = reason if reason.isprintable() else repr(reason)[1:-1]
-    return HistoryFormatError(f"{source}:{number}: {reason}: {shown!r}; allowed: {allowed}")
+    return HistoryFormatError(f"{source}:{number}: {reason}: {excerpt(line)}; allowed: {allowed}")

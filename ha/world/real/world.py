@@ -90,13 +90,13 @@ class RealWorld:
 
     name: Literal["real"] = "real"
 
-    def __init__(self, process: ZygoteProcess, subnet: Subnet, setup: protocol.Setup) -> None:
-        self._process = process
+    def __init__(self, zygote: ZygoteProcess, subnet: Subnet, setup: protocol.Setup) -> None:
+        self._process = zygote
         self._subnet = subnet
         self._setup = setup
         self._directory = Path(setup.directory)
         self._pki = self._directory / "pki"
-        self._zygote = ZygoteClient(process.socket)
+        self._zygote = ZygoteClient(zygote.socket)
         self._disturbances = Disturbances(self._zygote, setup.nodes, self._directory / "disks", setup.seed)
         self._holds: dict[str, Holds] = {}
         self._client_delays: list[Delay] = []
