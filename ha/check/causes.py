@@ -8,7 +8,7 @@ A fault that is in force is not yet a cause. It must be able to affect the reque
 * It came during a degradation, and requests that were due while it was in force failed or were slow.
 
 The last two rest on timing alone. They prove nothing if requests were failing like this before any fault, if a user's
-program had just exited by itself, or if the machine was too busy.
+program had just exited unexpectedly, or if the machine was too busy.
 
 The steps of a repair are causes in the last two ways. An outage without such a fault or step has no known cause.
 Reports state what was observed at that time instead.

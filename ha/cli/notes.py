@@ -11,7 +11,7 @@ import ha
 from ha.history.result import Result
 from ha.spec import Scenario, Topology
 from ha.spec.durations import format_duration
-from ha.spec.kubernetes.flags import unapplied_flags
+from ha.spec.kubernetes.flags import flag_notes
 from ha.spec.kubernetes.front_files import front_notes
 from ha.spec.load import LoadedScenario
 from ha.spec.override import request_rate_per_s
@@ -46,9 +46,7 @@ def comparison_notes(topologies: Sequence[Topology], *, is_local: bool) -> Itera
         yield "some topologies have fast timings, and others upstream ones; to compare them, use --timings upstream"
     for topology in topologies:
         yield from version_warnings(topology) if is_local else ()
-        yield from (f"{topology.name}: {note}" for note in front_notes(topology))
-        for name, flags in unapplied_flags(topology):
-            yield f"{topology.name}: not applied by the embedded {name}: {' '.join(flags)}; use --real"
+        yield from (f"{topology.name}: {note}" for note in (*front_notes(topology), *flag_notes(topology)))
 
 
 def digest_note(file: Path, result: Result) -> Iterator[str]:

@@ -54,7 +54,7 @@ class Services:
             return {"already": "down"}
 
     async def _start(self, victim: Victim) -> Evidence:
-        """A component that was stopped by itself stays down when its node starts."""
+        """A component that was stopped separately stays down when its node starts."""
         supervisor, node = self._supervisor, victim.node
         was_running = {one.pid for one in await supervisor.world.processes(node)}
         if (node, victim.process) in self._stopped:

@@ -361,7 +361,7 @@ class ScenarioFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
     world: Annotated[
         WorldName,
         Meta(
-            description="real: processes on loopback. sim: the same components in virtual time, where the seed decides "
+            description="real: OS processes. sim: the same components in virtual time, where the seed decides "
             "everything. `--world` overrides it."
         ),
     ] = "real"

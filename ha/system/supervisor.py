@@ -248,7 +248,7 @@ class Supervisor:
         return False
 
     def is_stopped_by_step(self, node: str, process: str) -> bool:
-        """Report whether a process stays down until a ``start`` step. The hold of a fault ends by itself."""
+        """Report whether a process stays down until a ``start`` step. The hold of a fault ends with the fault."""
         return any((node, name) in self.stopped_by_step for name in (None, self.nodes[node].process, process))
 
     def is_held(self, node: str, process: str | None) -> bool:

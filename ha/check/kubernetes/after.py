@@ -1,6 +1,6 @@
 """The cluster at the end of a run: it does its job again, with the redundancy that the experiment demands.
 
-Lost redundancy is no violation by itself, because many experiments lose a machine on purpose. It is always named.
+Lost redundancy alone is no violation, because many experiments lose a machine on purpose. It is always named.
 """
 
 from __future__ import annotations

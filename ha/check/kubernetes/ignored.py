@@ -14,7 +14,7 @@ from ha.history import IgnoredObject
 from ha.spec import Scenario, Target, Topology
 from ha.spec.faults import OF_PROCESSES
 from ha.spec.kubernetes.engines import engine_of
-from ha.spec.kubernetes.flags import is_unsafe, unapplied_flags
+from ha.spec.kubernetes.flags import flag_notes, is_unsafe, unapplied_flags
 from ha.spec.kubernetes.front_files import front_notes
 from ha.spec.sites import SITE, site_of
 from ha.spec.timings import own_values
@@ -32,9 +32,7 @@ def check_ignored(run: RecordedRun) -> Iterator[CheckResult]:
     if topology.dropped:
         notes.append(f"Not applied by the embedded control plane: {', '.join(topology.dropped)}.")
     unapplied = dict(unapplied_flags(topology))
-    notes += [
-        f"Not applied by the embedded {name}: {' '.join(flags)}. Use --real." for name, flags in unapplied.items()
-    ]
+    notes += flag_notes(topology)
     decisive = [_name(one) for one in objects if one.needs_real]
     decisive += [field for field in topology.dropped if field == "control_plane.extra_args"]
     has_traffic = any(workload.type == "service" for workload in run.scenario.experiment.workloads)

@@ -42,7 +42,7 @@ class Line(NamedTuple):
 
     def unknown(self, what: str, word: str, known: Iterable[str]) -> SpecError:
         if re.search(r"\{[{%]|<%|\$", word):
-            return self.error(f"found the placeholder {word!r}", "the file as it is deployed, not its template")
+            return self.error(f"found the placeholder {word!r}", "the rendered file, not its template")
         return self.error(f"unknown {what} {word!r}", near=nearest(word, known))
 
     def integer(self, least: int, most: int) -> int:

@@ -36,7 +36,7 @@ class Program(NamedTuple):
     tools_package: str | None = None
     """In Debian and Ubuntu."""
     recommended: str | None = None
-    """The oldest version that `ha install` chooses by itself."""
+    """The oldest version that `ha install` chooses by default."""
     oldest_for_kubeadm: str | None = None
 
 

@@ -137,3 +137,8 @@ def is_unsafe(argument: str) -> bool:
     """Whether the model would pass runs that the real program fails because of this flag."""
     name, value = split_flag(argument)
     return name in _UNSAFE and _BOOLEANS.get(value.lower()) == _UNSAFE[name]
+
+
+def flag_notes(topology: Topology) -> Iterator[str]:
+    for name, flags in unapplied_flags(topology):
+        yield f"Not applied by the embedded {name}: {' '.join(flags)}. Use --real."

@@ -1,7 +1,7 @@
 """Reads a user's haproxy.cfg: the lines that the real HAProxy may run, and the settings of the model.
 
 Only the proxy in front of the API servers is used, with its ``defaults`` and ``global``. Where the file is silent, the
-values are HAProxy's defaults. `ha.spec.kubernetes.haproxy_keywords` decides what becomes of each line.
+values are HAProxy's defaults. `ha.spec.kubernetes.haproxy_keywords` decides how each line is treated.
 """
 
 from __future__ import annotations

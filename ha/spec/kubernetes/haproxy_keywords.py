@@ -1,4 +1,4 @@
-"""What becomes of each keyword in a user's haproxy.cfg. A pattern must match all words of a line.
+"""The treatment of each keyword in a user's haproxy.cfg. A pattern must match all words of a line.
 
 HAProxy gets only the lines that are listed as modelled, neutral or real. None of them can name an address, a file or a
 program. A list of dangerous keywords would be out of date with HAProxy's next release.

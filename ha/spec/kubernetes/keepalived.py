@@ -126,7 +126,7 @@ def _parse(text: str, file: str) -> _Block:
         line = Line(file, number, [])
         for word in [word for word in _WORD.findall(content) if word[0] not in "#!"]:
             if word == '"' or (word == "}" and not stack[1:]) or (word == "{" and not stack[-1].children):
-                raise line.error(f"found an unmatched {word}", "the file as it is deployed, not its template")
+                raise line.error(f"found an unmatched {word}", "the rendered file, not its template")
             if word in ("{", "}"):
                 stack = [*stack, stack[-1].children[-1]] if word == "{" else stack[:-1]
                 line = Line(file, number, [])

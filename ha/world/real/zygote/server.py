@@ -297,7 +297,7 @@ class Zygote:
         node.is_shutting_down |= is_whole_node and name == "terminate"
         # A process terminates its descendants itself.
         below = [] if name == "terminate" else [pid for info in targets.values() for pid in descendants(info.pid)]
-        # Kill the parents first, or one could exit by itself because its child has died.
+        # Kill the parents first, or one could exit because its child has died.
         parents = [info.pid for info in targets.values()] if name == "kill" else []
         for pid in below if name == "kill" else ():  # or one could clean up because its parent has died
             with suppress(ProcessLookupError):
