@@ -27,20 +27,14 @@ nav:
       - Stacked or external etcd?: kubernetes/stacked-or-external.md
       - Questions of operators: kubernetes/questions.md
       - Test your own cluster: kubernetes/own-cluster.md
-      - Test your HAProxy and keepalived: kubernetes/own-front.md
       - Load balancers and the virtual IP: kubernetes/front.md
       - Test your operator and your manifests: kubernetes/operators.md
       - Rehearse a repair: kubernetes/repair.md
-      - Change the members: kubernetes/members.md
       - Use kubectl on a cluster: kubernetes/kubectl.md
-      - Control access: kubernetes/access-control.md
-      - Monitor a cluster: kubernetes/metrics.md
       - Run commands in Pods: kubernetes/pods.md
       - Use etcdctl on a cluster: kubernetes/etcdctl.md
       - Run the real Kubernetes: kubernetes/real-kubernetes.md
-      - Run the real etcd and HAProxy: kubernetes/real-programs.md
       - Repeat a run exactly: kubernetes/simulate.md
-      - The two worlds: kubernetes/worlds.md
       - Upstream and hardened behaviour: kubernetes/behaviour.md
       - Kept and fresh connections: kubernetes/connections.md
       - TLS: kubernetes/tls.md
@@ -58,13 +52,11 @@ nav:
       - Read a report: guides/read-a-report.md
       - Write an experiment: guides/write-an-experiment.md
       - Watch a cluster, and break it: guides/live.md
-      - Give every node its own network: guides/network.md
-      - The network: guides/network-design.md
+      - The network: guides/network.md
       - Spread a cluster over sites: guides/sites.md
       - Compare topologies: guides/compare.md
       - Search for bugs: guides/fuzz.md
-      - Test from Python, pytest or a script: guides/python.md
-      - Run in CI: guides/ci.md
+      - Test from Python, a script or CI: guides/python.md
       - Checkers: guides/checkers.md
       - Limits that affect verdicts: guides/limits.md
       - Troubleshoot: guides/troubleshooting.md
@@ -78,7 +70,6 @@ nav:
       - Results and exit codes: reference/results.md
       - Planted bugs: reference/mutants.md
       - Benchmarks: reference/benchmarks.md
-      - The store benchmark: reference/store-throughput.md
   - For contributors:
       - Extend ha: contributing/extending.md
       - Glossary: contributing/glossary.md

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import statistics
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import msgspec
 
-from ha.history.benchmark import BenchmarkResult, FigureTable, Row
+from ha.history.benchmark import BenchmarkResult, Row
 from ha.manual.comparison import provenance, table_rows
 from ha.report import text
 
@@ -15,9 +16,9 @@ _DIRECTORY = Path(__file__).parents[2] / "docs" / "benchmarks"
 _TUNED_PARTS = ("leader election", "load balancer")
 
 METHODS = {
-    "fidelity": "Each failure of [the comparison](../kubernetes/stacked-or-external.md) runs in the "
-    "simulation and on the real "
-    "programs, with upstream timings. A cell agrees if the medians differ by at most 25 % or 0.5 s of a duration, or "
+    "fidelity": "Each failure of [the comparison](../kubernetes/stacked-or-external.md) runs in the simulation and on "
+    "the real programs, with upstream timings. The data has every cell. "
+    "A cell agrees if the medians differ by at most 25 % or 0.5 s of a duration, or "
     "by 5 points of a share. Bad writes are those during a degradation that failed or were slow. A figure that a side "
     "did not observe does not agree. A takeover counts only if both sides observed one. Simulated rounds that differ "
     "from all real ones in whether the fault hit the etcd leader are left out. "
@@ -26,8 +27,12 @@ METHODS = {
     "failover": "Writes go to the members in turn, and no client waits for a response. The figure is the longest time "
     "between two acknowledgements. A case names the fault, the heartbeat and the election timeout. The timeout is "
     "partly random, so a median of few rounds is rough.",
-    "store-throughput": "A case names the number of clients and their request. [The store](store-throughput.md) "
-    "describes the method and its limits.",
+    "store-throughput": "Three members sync every write, on loopback without TLS. They hold 1,000 keys of 1 KiB. The "
+    "clients of `h2load` (package `nghttp2-client`) use one key in a closed loop, by default at the leader. The faster "
+    "of two ways counts: a connection for each client (gRPC for etcd, JSON for ours), or one shared gRPC connection. "
+    "*Busy* adds a busy loop per core. Each measurement lasts only 1.5 s. More cores favour etcd, because our member "
+    "has one thread. etcd also writes a database file. Ours is furthest behind with one client, where each request "
+    "costs a round of Raft messages in Python. With many it batches up to 128 calls, and encoding limits it.",
     "checker": "The histories are generated in memory, so the times exclude reading a file. Histories with revisions "
     "are much faster to check than those with values alone. In the cases with *lists*, an operation is a transaction.",
     "simulation": "The figure includes all components, the observers and the recording.",
@@ -52,7 +57,7 @@ METHODS = {
     "load-balancer": "Both load balancers get the same clients and backends. The processor time is that of the load "
     "balancer alone.",
     "network": "Client and server do nothing but exchange small messages over TCP, so real programs lose less. The "
-    "receiver measures delay and loss, with UDP. [The network](../guides/network-design.md) describes the design.",
+    "receiver measures delay and loss, with UDP. [The network](../guides/network.md) describes the design.",
     "scale": "The kubelets are those of any run, but their containers do nothing.",
 }
 """What a reader needs to know about each benchmark of the catalogue, in the order of the page."""
@@ -83,7 +88,7 @@ def markdown() -> str:
 def _section(name: str, method: str) -> Iterator[str]:
     file = _DIRECTORY / f"{name}.json"
     if not file.exists():
-        yield from [method, "", f"No result is published. Measure it with `uv run ha bench {name}`."]
+        yield from [method, "", f"No result is published. Measure it with `ha bench {name}`."]
         return
     result = msgspec.json.decode(file.read_bytes(), type=BenchmarkResult)
     yield from [f"**{result.question.strip()}**", "", method, ""]
@@ -95,8 +100,6 @@ def _section(name: str, method: str) -> Iterator[str]:
     yield from [*_table(result.rows), ""]
     if result.notes:
         yield from [*(f"- {note}" for note in result.notes), ""]
-    if result.measure == "fidelity":
-        yield from [*_joined(result.tables), ""]
     if result.measure == "release":
         for table in result.tables:
             cells = (list(map(text.figure, row)) for row in table.rows)
@@ -104,7 +107,8 @@ def _section(name: str, method: str) -> Iterator[str]:
     if result.measure == "mutations":
         yield from [_untuned_score(result), ""]
     if result.measure == "store-throughput":
-        yield from [wins(result.rows), ""]
+        ratio = statistics.median(row.ratio for row in result.rows if row.ratio is not None)
+        yield from [wins(result.rows), f"The median case has a ratio of {ratio:.2f}, against a target of 1.1.", ""]
     rounds = text.capitalized(text.plural(result.rounds, "round"))
     yield from [f"{rounds}. {provenance(result)} [Data](../benchmarks/{file.name}).", ""]
     yield from ["```sh", f"uv run {result.repeat}   # {text.long_time(result.duration_s)}", "```"]
@@ -123,12 +127,6 @@ def _untuned_score(result: BenchmarkResult) -> str:
         f"{score(is_tuned=True)}. **In the other parts it found {score(is_tuned=False)}.** The sample excludes "
         f"{len(excluded)} mutations that are model-labelled as equivalent."
     )
-
-
-def _joined(tables: Sequence[FigureTable]) -> Iterator[str]:
-    """Join tables with the same columns. The first column names each table once."""
-    rows = (["" if i else table.title, *map(text.figure, row)] for table in tables for i, row in enumerate(table.rows))
-    return table_rows(["failure", *tables[0].columns], rows)
 
 
 def wins(rows: Sequence[Row]) -> str:

@@ -103,7 +103,7 @@ _ON_A_SYSTEM = """\
   the role of the client, or else the first one. `ROLE-leader` and `ROLE-followers` name another.
 - Each workload must test one of the promises.
 - `expect.recovery` takes `first_write`, and `raft_election`: the time until another node claims to lead.
-- `expect: {conviction: {by: durability}}` expects a violation. The other checkers are `linearizability` and
+- `expect: {violation: {by: durability}}` expects a violation. The other checkers are `linearizability` and
   `transactions`.
 - Times are never scaled, and `tuned_for` has no effect.
 - `--world sim`, `--real`, `--engine`, `--timings` and the other options of Kubernetes are refused."""
@@ -198,7 +198,7 @@ def _struct(cls: type[msgspec.Struct], *, base: type[msgspec.Struct] | None = No
     yield from ["", "| field | value | default | meaning |", "|---|---|---|---|"]
     inherited = base.__struct_fields__ if base is not None else ()
     for field in (field for field in fields_of(cls) if field.name not in inherited):
-        cells = (f"`{field.encode_name}`", _value(field), _default(field), _description(field))
+        cells = (f"`{field.encode_name}`", _value(field), _default(cls, field), _description(field))
         yield "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |"
 
 
@@ -221,11 +221,11 @@ def _value(field: inspect.Field) -> str:
     return describe_type(field.type)
 
 
-def _default(field: inspect.Field) -> str:
+def _default(cls: type, field: inspect.Field) -> str:
     if field.required:
         return "required"
     default = field.default
-    if field.name == "at_s":
+    if (cls.__name__, field.name) == ("Fault", "at_s"):
         return "`0s` with `when`, otherwise required"
     if isinstance(default, bool | int | float | str) and default != "":
         text = durations.format_duration(float(default)) if is_duration(field.type) else str(default)

@@ -20,7 +20,7 @@ from ha.report import text
 
 DATA = Path(__file__).parents[2] / "docs" / "questions.json"
 _PAGE = DATA.parent / "kubernetes" / "questions.md"
-_COMMAND = re.compile(r"^uv run ha (run .*--world sim.*)$", re.MULTILINE)
+_COMMAND = re.compile(r"^ha (run .*--world sim.*)$", re.MULTILINE)
 _FIGURE = re.compile(r"(<!-- figure: (.*?) -->\n).*?(\n\n.*?```sh\n.*?```)", re.DOTALL)
 _FIELD = re.compile(r"\{([-\w]+)(?:@(\d))?\}")
 
@@ -71,7 +71,7 @@ def fill(page: str, runs: Mapping[str, Mapping[str, float]]) -> str:
 
     def paragraph(match: re.Match[str]) -> str:
         sentences = _FIELD.sub(partial(field, _COMMAND.findall(match[3])), match[2])
-        return match[1] + textwrap.fill(f"**Figure**: {sentences}", 130, break_on_hyphens=False) + match[3]
+        return match[1] + textwrap.fill(sentences, 130, break_on_hyphens=False) + match[3]
 
     return _FIGURE.sub(paragraph, page)
 

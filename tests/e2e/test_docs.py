@@ -1,9 +1,9 @@
 """Run the commands that the documentation shows.
 
-The commands of a page run in order, in a directory with the files that the page shows under a title. A comment before a
-block gives its exit code: ``<!-- exit: 1 -->``. Blocks marked ``sh`` are not run here: they are instructions for
-people, or commands that another test runs. `tests/unit/cli/test_documented_commands.py` checks their arguments. A
-``diff`` block with a title edits that file.
+The commands of a page run in order, outside a checkout. Their directory has only the files that the page links to, or
+shows under a title. A comment before a block gives its exit code: ``<!-- exit: 1 -->``. Blocks marked ``sh`` are not
+run here: they are instructions for people, or commands that another test runs.
+`tests/unit/cli/test_documented_commands.py` checks their arguments. A ``diff`` block with a title edits that file.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -29,12 +30,7 @@ _BLOCK = re.compile(
 _PROGRAMS = {"--engine etcd": "etcd", "etcdctl": "etcdctl", "haproxy": "haproxy", "kubectl": "kubectl", "curl": "curl"}
 """A text in a page's commands → the program that it needs."""
 _SECONDS = 240
-_UV = """\
-#!/bin/bash
-# "uv run ha ARGUMENTS"
-shift 2
-exec {python} -m ha.cli.main "$@"
-"""
+_LINKED_FILE = re.compile(r"\]\(([\w./-]+\.(?:yaml|edn))\)")
 _EDIT = """\
 import pathlib, sys
 file, old, new = pathlib.Path(sys.argv[1]), *sys.argv[2:]
@@ -54,20 +50,19 @@ def edit_command(file: str, diff: str) -> str:
 
 
 @pytest.fixture
-def directory(tmp_path: Path) -> Path:
-    """A working directory like a checkout."""
-    for name in ("topologies", "chaos", "benchmarks", "docs", "tests"):
-        (tmp_path / name).symlink_to(ROOT / name)
+def directory(page: Path, tmp_path: Path) -> Path:
+    for name in _LINKED_FILE.findall(page.read_text()):
+        shutil.copy(page.parent / name, tmp_path)
     return tmp_path
 
 
 @pytest.fixture
 def environment(tmp_path: Path) -> dict[str, str]:
-    """A home of its own, and ``uv run ha`` as a command that needs no network."""
+    """A separate home, and ``ha`` on the PATH."""
     programs = tmp_path / "programs"
     programs.mkdir()
-    (programs / "uv").write_text(_UV.format(python=sys.executable))
-    (programs / "uv").chmod(0o755)
+    (programs / "ha").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m ha.cli.main "$@"\n')
+    (programs / "ha").chmod(0o755)
     return os.environ | {"HOME": str(tmp_path), "PATH": f"{programs}:{os.environ['PATH']}", "PYTHONPATH": str(ROOT)}
 
 
@@ -75,7 +70,7 @@ def environment(tmp_path: Path) -> dict[str, str]:
 @pytest.mark.timeout(2 * _SECONDS)
 @pytest.mark.parametrize("page", [with_marks(page) for page in PAGES], ids=lambda page: page.stem)
 def test_commands_of_the_page_work(page: Path, directory: Path, environment: dict[str, str]) -> None:
-    script = ["set -e", "trap 'uv run ha down --all >/dev/null 2>&1' EXIT"]
+    script = ["set -e", "trap 'ha down --all >/dev/null 2>&1' EXIT"]
     for block in _BLOCK.finditer(page.read_text()):
         if block["kind"].startswith("diff"):
             script.append(edit_command(block["file"], block["text"]))
@@ -89,7 +84,7 @@ def test_commands_of_the_page_work(page: Path, directory: Path, environment: dic
     for word, program in _PROGRAMS.items():
         if word in "\n".join(script):
             require(program)
-    if any("kind: System" in block["text"] for block in _BLOCK.finditer(page.read_text())):
+    if "\nkind: System" in page.read_text():
         require_namespaces()
     done = subprocess.run(
         ["bash", "-x", "-c", "\n".join(script)],

@@ -1,4 +1,4 @@
-"""Access control, as docs/kubernetes/access-control.md shows it."""
+"""Access control, as docs/kubernetes/kubectl.md shows it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.e2e.clients.test_workloads import field, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
-PAGE = Path(__file__).parents[3] / "docs/kubernetes/access-control.md"
+PAGE = Path(__file__).parents[3] / "docs/kubernetes/kubectl.md"
 
 
 def test_a_role_allows_what_it_names(kubectl: Client, name: str) -> None:

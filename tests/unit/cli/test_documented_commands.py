@@ -16,7 +16,7 @@ from ha.world.real.external_programs import ExternalProgram
 
 ROOT = Path(__file__).parents[3]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
-_COMMAND = re.compile(r"\buv run ha ([^`#|&>)\n]+)")
+_COMMAND = re.compile(r"(?:\buv run |^|^\$ |\$\()ha ([^`#|&>)\n]+)", re.MULTILINE)
 _FILE = re.compile(r'```yaml title="([^"]+)"\n(.*?)```', re.DOTALL)
 
 

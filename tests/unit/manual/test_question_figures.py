@@ -3,11 +3,11 @@ import pytest
 from ha.manual import questions
 
 PAGE = """<!-- figure: {outage_s}, then {lost@2}. -->
-**Figure**: old
+old
 
 ```sh
-uv run ha run a --world sim
-uv run ha run b --world sim
+ha run a --world sim
+ha run b --world sim
 ```
 """
 
@@ -19,6 +19,6 @@ def test_figure_comes_from_the_commands_below_it() -> None:
         questions.fill(PAGE.replace("run b", "run c"), runs)
 
 
-def test_every_figure_has_a_template() -> None:
-    page = questions.markdown()
-    assert page.count("**Figure**") == page.count("-->\n**Figure**") > 20
+def test_every_simulation_has_a_figure() -> None:
+    simulated = [one for one in questions.markdown().split("\n### ") if "--world sim" in one]
+    assert len(simulated) == sum("<!-- figure:" in one for one in simulated) > 20
