@@ -1,6 +1,6 @@
 """The kubelet: runs the pods of one node and reports the node and its pods to the API.
 
-Apart from the load balancer, it is the only program that a machine starts by itself. The control plane runs as its
+Apart from the load balancer, it is the only program that a machine starts at boot. The control plane runs as its
 static pods.
 
     kubelet         which pods run here                 registration    the Node object and its status
