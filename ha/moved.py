@@ -20,6 +20,7 @@ _GROUPS = [
     ("ha.cli.", "ha.control.", "errors escaping local_clusters repeat run_directory"),
     ("ha.cluster.", "ha.selftest.", "hiccups monitors rigs small_buffers"),
     ("ha.experiment.", "ha.selftest.", "monitors"),
+    ("ha.live.", "ha.live.kubernetes.", "guide"),
     ("ha.report.", "ha.compare.report.", "comparison"),
     ("ha.report.comparison_", "ha.compare.report.", "cells matrix page promises repairs statements timelines yearly"),
     ("ha.spec.", "ha.spec.custom.", "polling system templates"),
@@ -46,9 +47,20 @@ NAMES = [
     ("ha.cluster", "ha.system", "NodePlan NoLeaderSeenError NotReadyError"),
     ("ha.history.formats", "ha.first_release", "registry"),
     ("ha.history.formats", "ha.history.formats.format", "excerpt"),
+    ("ha.live.snapshot", "ha.live.kubernetes.presentation", "api_server_state"),
+    ("ha.live.sources", "ha.live.custom", "probe"),
     ("ha.model.raft", "ha.first_release", "open_engine"),
+    ("ha.report.lanes", "ha.report.kubernetes.lanes", "component_lanes"),
+    ("ha.report.leadership", "ha.report.finding", "Rivalry rival_clauses rivalries"),
+    ("ha.report.text", "ha.report.conclusion", "checks expected_violation"),
+    ("ha.report.text", "ha.report.finding", "suspect"),
     ("ha.spec.benchmarks", "ha.spec.measures", "MEASURES"),
+    ("ha.spec.faults", "ha.spec.kubernetes.rules", "check_disks check_real_engines"),
+    ("ha.spec.targets", "ha.spec.custom.rules", "system_selectors"),
+    ("ha.spec.targets", "ha.spec.kubernetes.targets", "CONTROL_PLANE LEADERS NODE_NAME SELECTORS"),
+    ("ha.spec.targets", "ha.spec.kubernetes.targets", "cluster_selectors components"),
     ("ha.spec.vocabulary", "ha.spec.workload_kinds", "WorkloadType"),
+    ("ha.spec.workloads", "ha.spec.kubernetes.rules", "check_on_kubernetes"),
     ("ha.spec.workloads", "ha.spec.workload_kinds", "WorkloadKind"),
     ("ha.workload", "ha.cluster.workloads.drivers", "Load"),
     ("ha.world", "ha.world.network", "Copied=CopyResult"),
@@ -98,7 +110,10 @@ class _Loader(SourceFileLoader):
             for inner in [one for one in list(sys.modules) if one.startswith(f"{name}.")]:
                 sys.modules[self.name + inner.removeprefix(name)] = sys.modules[inner]
         else:
-            moved = {new: names.split() for old, new, names in NAMES if old == self.name}
+            moved: dict[str, list[str]] = {}
+            for old, new, names in NAMES:
+                if old == self.name:
+                    moved.setdefault(new, []).extend(names.split())
             vars(module)["__getattr__"] = aliases(self.name, moved)
             super().exec_module(module)
 
