@@ -13,7 +13,8 @@ connection open after the server has closed it.
 from __future__ import annotations
 
 import errno
-from collections.abc import Callable
+import traceback
+from collections.abc import Awaitable, Callable
 from math import inf
 from typing import NoReturn, Protocol
 
@@ -40,6 +41,16 @@ async def accept_forever(listener: Listener, start: Callable[[Stream], None], lo
             await trio.sleep(_BACK_OFF_S)  # polls: nothing signals that a descriptor is free
         else:
             start(stream)
+
+
+async def serve_one(handle: Callable[[Stream], Awaitable[None]], log: Callable[..., None], stream: Stream) -> None:
+    """Serve one connection, and close it. Logs all errors, so that other connections continue."""
+    try:
+        await handle(stream)
+    except Exception:  # noqa: BLE001  (see above)
+        log("connection failed", traceback=traceback.format_exc())
+    finally:
+        await trio.aclose_forcefully(stream)
 
 
 class Traffic(Protocol):

@@ -12,8 +12,9 @@ from ha.chaos import Victim, resolve
 from ha.chaos.faults import Strike
 from ha.cluster import Plan, node_names
 from ha.history.formats import excerpt, registry
-from ha.spec import Fault, Target, load_topology
+from ha.spec import Fault, Target
 from ha.spec.benchmarks import MEASURES
+from ha.spec.load import load_topology
 from ha.workload import Recorder
 from ha.world import Address, real, sim
 from tests.fakes.world import FakeWorld

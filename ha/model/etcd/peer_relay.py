@@ -10,8 +10,6 @@ hand over its leadership, and its cluster would have no leader for seconds.
 
 from __future__ import annotations
 
-import traceback
-
 import msgspec
 import trio
 
@@ -65,16 +63,8 @@ class _Relay:
                     await anext(exits)
 
     async def _accept(self, listener: Listener, nursery: trio.Nursery) -> None:
-        await tcp.accept_forever(listener, lambda peer: nursery.start_soon(self._serve, peer), self._host.log)
-
-    async def _serve(self, peer: Stream) -> None:
-        """Serve one connection. Logs all errors, so that other connections continue."""
-        try:
-            await self._forward(peer)
-        except Exception:  # noqa: BLE001  (see above)
-            self._host.log("connection failed", traceback=traceback.format_exc())
-        finally:
-            await trio.aclose_forcefully(peer)
+        log = self._host.log
+        await tcp.accept_forever(listener, lambda one: nursery.start_soon(tcp.serve_one, self._forward, log, one), log)
 
     async def _forward(self, peer: Stream) -> None:
         """Connect to the member when the first request arrives: a disturbed link may still hold the peer back."""

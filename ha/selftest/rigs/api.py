@@ -18,6 +18,7 @@ from ha.concurrency import background
 from ha.model.controlplane import apiserver
 from ha.model.etcd.api import DeleteRangeRequest, PutRequest, RangeRequest, RangeResult
 from ha.model.kube.kinds import CONFIG_MAP, CUSTOM_RESOURCE_DEFINITION, EVENT, POD, SECRET, Kind, Object
+from ha.model.kube.meta import resource_version as _version
 from ha.selftest.rigs.base import INSTANT_S, Network, Rig
 from ha.selftest.rigs.store import FakeEtcd
 from ha.world import Address
@@ -396,10 +397,6 @@ class _Client:
 
 def _name(obj: Object | None) -> str:
     return str(obj["metadata"]["name"]) if obj else ""
-
-
-def _version(obj: Object) -> int:
-    return int(obj["metadata"]["resourceVersion"])
 
 
 def _selects(query: Mapping[str, str], obj: Object | None) -> bool:

@@ -13,11 +13,11 @@ process, and endpoints see the node as their client. The proxies of all nodes li
 
 from __future__ import annotations
 
-import traceback
 from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 
 import trio
 
@@ -133,11 +133,10 @@ class Forwarder:
     async def _accept(self, port: _Port, listener: Listener) -> None:
         nursery = self._nursery
         assert nursery is not None, "tables are applied while the forwarder runs"
+        serve = partial(tcp.serve_one, partial(self._forward, port), self._host.log)
         with port.scope:
             async with listener:
-                await tcp.accept_forever(
-                    listener, lambda client: nursery.start_soon(self._serve, port, client), self._host.log
-                )
+                await tcp.accept_forever(listener, partial(nursery.start_soon, serve), self._host.log)
 
     def _cut_stale_connections(self) -> None:
         """Close the connections whose endpoint is no longer in the table."""
@@ -150,21 +149,13 @@ class Forwarder:
 
     # --- connections
 
-    async def _serve(self, port: _Port, client: Stream) -> None:
-        """Serve one connection. Logs all errors, so that other connections continue."""
-        try:
-            await self._forward(port.name, client, is_internal=port.is_internal)
-        except Exception:  # noqa: BLE001  (see above)
-            self._host.log("connection failed", traceback=traceback.format_exc())
-        finally:
-            await trio.aclose_forcefully(client)
-
-    async def _forward(self, name: ServicePortName, client: Stream, *, is_internal: bool) -> None:
+    async def _forward(self, port: _Port, client: Stream) -> None:
+        name = port.name
         rule = self._table.get(name)
         if rule is None:
             return
         client_ip = tcp.peer_of(client).rpartition(":")[0]
-        candidates = self._candidates(rule, rule.internal if is_internal else rule.external, client_ip)
+        candidates = self._candidates(rule, rule.internal if port.is_internal else rule.external, client_ip)
         attempts = 0
         for timeout_s in _DIAL_TIMEOUTS_S:
             for endpoint in candidates.copy():
