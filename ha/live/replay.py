@@ -218,10 +218,11 @@ def _violation_entries(run: Run) -> list[Entry]:
 
 def _panels(run: Run) -> dict[str, str]:
     shown = live_presentation(run.result.system_name, run.result.system)
+    guests = {"*": shown.guests} if shown.guests else {}
     return {
         f"{node.name}/{key}": str(view.about(node, component, shown))
         for node in run.result.nodes
-        for key, component in {"": None, **{name: name for name in node.components}, "*": shown.guests}.items()
+        for key, component in {"": None, **{name: name for name in node.components}, **guests}.items()
     }
 
 
