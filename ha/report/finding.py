@@ -266,7 +266,7 @@ def _main_incident(run: Run, incidents: _Incidents) -> tuple[_Incident, list[Fau
 def _blamed(run: Run, window: Window, faults: Sequence[FaultRecord]) -> str:
     """Return what the faults of a window did, and the first unplanned exit in it. Empty: there is neither."""
     clauses = [describe(run, faults, window)] if faults else []
-    clauses += [f"{end.node} exited by itself ({status_of(end)})" for end in exits_during(run, window)[:1]]
+    clauses += [f"{end.node} exited unexpectedly ({status_of(end)})" for end in exits_during(run, window)[:1]]
     return ", and ".join(clauses)
 
 

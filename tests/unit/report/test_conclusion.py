@@ -79,9 +79,9 @@ def test_errors_that_began_well_before_the_fault_are_not_its_cost(early_s, is_bl
 @pytest.mark.parametrize(
     ("outage_s", "exit_s", "cause"),
     [
-        (KILL_S + 4, KILL_S + 4, "server-3 exited by itself (SIGSEGV)"),
-        (KILL_S + 0.7, KILL_S + 0.7, "server-3 exited by itself (SIGSEGV)"),
-        (KILL_S + 0.7, KILL_S + 1.5, "the leader server-1 was down, and server-3 exited by itself (SIGSEGV)"),
+        (KILL_S + 4, KILL_S + 4, "server-3 exited unexpectedly (SIGSEGV)"),
+        (KILL_S + 0.7, KILL_S + 0.7, "server-3 exited unexpectedly (SIGSEGV)"),
+        (KILL_S + 0.7, KILL_S + 1.5, "the leader server-1 was down, and server-3 exited unexpectedly (SIGSEGV)"),
         (KILL_S + 0.7, KILL_S + 5, "the leader server-1 was down"),
     ],
 )
