@@ -7,12 +7,16 @@ import pytest
 
 from ha.experiment.simulation import run_scenario
 from ha.history.result import Result, Run
+from ha.live import replay
+from ha.report import junit, page, terminal
 from ha.spec import Scenario, load
 from ha.spec.problems import SpecError
 from ha.spec.systems import RULES
 from ha.spec.write import dump
 from ha.systems import SYSTEMS, system_of
 from tests.simulation.experiment import small_system
+from tests.unit.report.system_sample import KUBERNETES_WORDS
+from tests.unit.report.views import Page, printed
 
 POWER_CUT = """\
 apiVersion: ha/v1
@@ -74,3 +78,19 @@ def test_its_saved_scenario_loads_again(tmp_path: Path) -> None:
     scenario = load_small(tmp_path, "volatile")
     (tmp_path / "saved.yaml").write_text(dump(scenario))
     assert load.scenario(tmp_path / "saved.yaml") == scenario
+
+
+@pytest.mark.parametrize(("storage", "finding"), [("durable", "server-1 was down"), ("volatile", "writes lost")])
+def test_its_reports_have_no_word_of_kubernetes(tmp_path: Path, storage: str, finding: str) -> None:
+    run = run_small(tmp_path, storage)
+    summary = printed(terminal.summary(run))
+    report = Page(page.render(run))
+    player = Page(replay.render(run))
+    (frames,) = (script for script in player.scripts if script.startswith('{"start_s"'))
+    assert finding in summary
+    assert finding in report.words
+    assert "A node of the role server" in frames
+    texts = [summary, printed(terminal.details(run.result)), junit.render(run).decode(), frames]
+    for html in (report, player):
+        texts += [html.words, *(value for _, name, value in html.attributes if name in ("title", "aria-label"))]
+    assert KUBERNETES_WORDS.findall(" ".join(texts)) == []
