@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from itertools import product
 from typing import TypeVar
 
 import msgspec
 
+from ha.compare import programs
 from ha.spec import Benchmark
 from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
@@ -14,7 +14,6 @@ from ha.spec.load import load_topology
 from ha.spec.release_benchmark import ReleaseBenchmark
 from ha.systems import require_runnable
 from ha.world.real.namespaces.probe import require_namespaces
-from ha.world.real.requirements import require_faults
 
 B = TypeVar("B", bound=Benchmark)
 F = TypeVar("F", bound=Fidelity)
@@ -22,7 +21,6 @@ F = TypeVar("F", bound=Fidelity)
 
 def with_programs(spec: B) -> B:
     """Return the benchmark with the paths of its real programs. Raises SpecError and NamespacesRefusedError."""
-    topologies = spec.topologies
     if spec.measure == "network":
         require_namespaces()
     elif spec.measure in ("mutants", "simulation-speed"):
@@ -35,14 +33,8 @@ def with_programs(spec: B) -> B:
     elif isinstance(spec, Fidelity):
         return _fidelity_with_programs(spec)
     elif isinstance(spec, Comparison):
-        if spec.world == "sim":
-            return spec
-        topologies = dict(zip(spec.topology_names, spec.shapes, strict=True))
-        for topology, failure in product(topologies.values(), spec.failures):
-            if spec.obstacle(topology, failure) is None:
-                faults = spec.scenario(topology, failure).experiment.faults
-                require_faults(topology, [fault.fault for fault in faults], spec.name)
-    located = {name: require_runnable(topology, name) for name, topology in topologies.items()}
+        return programs.with_programs(spec)
+    located = {name: require_runnable(topology, name) for name, topology in spec.topologies.items()}
     return msgspec.structs.replace(spec, topologies=located)
 
 

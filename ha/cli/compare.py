@@ -10,13 +10,14 @@ from pathlib import Path
 
 import msgspec
 
-from ha.bench.programs import with_programs
 from ha.cli.console import progress_console, show
 from ha.cli.json_output import show_json
 from ha.cli.notes import comparison_notes
 from ha.cli.topology_options import topology_options, topology_words
 from ha.compare.measure import CannotMeasureError
+from ha.compare.programs import with_programs
 from ha.compare.report import comparison
+from ha.compare.systems import plan_of
 from ha.control import errors
 from ha.control.errors import CommandError
 from ha.control.repeat import command
@@ -24,14 +25,11 @@ from ha.control.run_directory import copy_inputs, create_run_directory, warn_if_
 from ha.report.progress import BenchmarkProgress
 from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
-from ha.spec.custom.comparison import QUICK_FAILURES, compare_systems
-from ha.spec.load import load_benchmark, load_scenario, load_topology
+from ha.spec.load import load_topology
 from ha.spec.problems import NOTES, Problems
-from ha.spec.write import dump
+from ha.spec.vocabulary import WorldName
 from ha.system import StartFailedError
 
-_BENCHMARK = "stacked-or-external"
-_QUICK_FAILURES = 4
 _REAL_ROUNDS = 3
 """Of the real control plane. All are full, because short rounds miss the degradation that it shows."""
 
@@ -41,19 +39,19 @@ def compare(arguments: argparse.Namespace) -> int:
     if not arguments.cluster:  # workers find their own programs
         spec = with_programs(spec)
     target = create_run_directory(arguments.out, f"compare-{'-'.join(shape.name for shape in spec.shapes)}"[:63])
-    copy_inputs(target, [resolve(name) for name in (*([] if spec.of_systems else [_BENCHMARK]), *arguments.topologies)])
+    copy_inputs(target, [resolve(name) for name in (*plan_of(spec.shapes[0]).inputs, *arguments.topologies)])
     words = topology_words(arguments, "quick", "rounds", "world")
     return run_comparison(spec, arguments, target, command(["compare", *arguments.topologies, *words]))
 
 
 def _with_options(arguments: argparse.Namespace) -> Comparison:
     """The comparison that the command line asks for. Raises SpecError."""
-    spec, quick = load_benchmark(_BENCHMARK), _QUICK_FAILURES
-    assert isinstance(spec, Comparison), f"{_BENCHMARK} is a comparison"
-    world = arguments.world or spec.world
+    world: WorldName = arguments.world or "real"
     shapes = {name: load_topology(name, world=world, **topology_options(arguments)) for name in arguments.topologies}
-    if all(shape.system is not None for shape in shapes.values()):
-        spec, quick = compare_systems({name: load_scenario(name).scenario for name in shapes}), QUICK_FAILURES
+    first = shapes[arguments.topologies[0]]
+    plan = plan_of(first)
+    alike = [name for name, shape in shapes.items() if shape.system_name == first.system_name]  # `check` rejects others
+    spec = plan.default(alike)
     is_real = any(shape.control_plane.engine == "kubernetes" for shape in shapes.values())
     changed = msgspec.structs.replace(
         spec,
@@ -61,7 +59,7 @@ def _with_options(arguments: argparse.Namespace) -> Comparison:
         topologies=shapes,
         world=world,
         rounds=arguments.rounds or (1 if arguments.quick else _REAL_ROUNDS if is_real else spec.rounds),
-        failures=spec.failures[:quick] if arguments.quick else spec.failures,
+        failures=spec.failures[: plan.quick_failures] if arguments.quick else spec.failures,
     )
     problems = Problems("")
 
@@ -83,8 +81,7 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
     from ha.fuzz.dask import ClusterError  # noqa: PLC0415
     from ha.report import directory  # noqa: PLC0415
 
-    if spec.of_systems:
-        _write_scenarios(spec, target)
+    plan_of(spec.shapes[0]).prepare(spec, target)
     try:
         result = measure(
             spec,
@@ -115,14 +112,3 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
         print("ha: interrupted; repeat the command to continue from here", file=sys.stderr)
         return errors.INTERRUPTED
     return errors.FAILED if any(run.verdict == "fail" for run in result.runs) else errors.OK
-
-
-def _write_scenarios(spec: Comparison, target: Path) -> None:
-    """Write a file for each cell of the table, so that ``ha run`` can repeat it."""
-    for topology in spec.shapes:
-        for failure in spec.failures:
-            if spec.obstacle(topology, failure) is None:
-                scenario = spec.scenario(topology, failure)
-                file = target / comparison.scenario_file(topology.name, scenario.experiment.name)
-                file.parent.mkdir(parents=True, exist_ok=True)
-                file.write_text(dump(scenario, comment=f"{failure.title}. Repeat it with: ha run FILE"), "utf-8")

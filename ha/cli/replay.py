@@ -30,7 +30,6 @@ from ha.cli.notes import scaling_note
 from ha.cli.parser import add_fault_arguments
 from ha.cli.replay_kubectl import run_kubectl
 from ha.cli.replay_raft import raft_logs
-from ha.cluster.system import KUBERNETES
 from ha.control import errors
 from ha.control.errors import CommandError
 from ha.control.messages import show_notes
@@ -48,6 +47,7 @@ from ha.spec.load import check_overridden, load_scenario
 from ha.spec.override import override
 from ha.spec.problems import SpecError
 from ha.spec.targets import added_nodes
+from ha.systems import system_of
 from ha.world.log_format import log_line
 from ha.world.real.lifeline import die_with_parent
 from ha.world.sim import EscapeError, SimWorld, call_after, fork, interrupt
@@ -86,7 +86,7 @@ def replay(arguments: argparse.Namespace) -> int:
 
 def _simulate(spec: Scenario, seed: int, session: _Session) -> int:
     try:
-        run, _ = run_scenario(KUBERNETES, spec, seed=seed, listener=session.seen, inspect=session.begin)
+        run, _ = run_scenario(system_of(spec.topology), spec, seed=seed, listener=session.seen, inspect=session.begin)
     except (EscapeError, HungError) as error:
         raise CommandError(str(error), errors.INCONCLUSIVE) from error
     except (KeyboardInterrupt, BaseExceptionGroup) as error:

@@ -10,19 +10,18 @@ from pathlib import Path
 import msgspec
 import trio
 
-from ha.cluster.system import KUBERNETES
 from ha.compare import outages, short_rounds
 from ha.compare.clusters import run_in_trio
 from ha.compare.measure import rotated
+from ha.compare.systems import plan_of
 from ha.concurrency import background
 from ha.experiment import processes, simulation
 from ha.experiment.branching import BranchingSimulator
 from ha.experiment.failures import unwrapped_errors
 from ha.history.comparison import FailureRun, MachinePairs, UndisturbedRun
 from ha.history.result import Result, Run, Window
-from ha.spec import Experiment, Scenario, Topology, Workload
+from ha.spec import Experiment, Scenario, Topology
 from ha.spec.comparison import Comparison, leaves_changes
-from ha.spec.custom.file import default_workloads
 from ha.system import NoLeaderSeenError, NotReadyError, StartFailedError
 from ha.systems import system_of
 from ha.workload import NotSetUpError
@@ -33,8 +32,6 @@ from ha.world.sim import EscapeError
 
 _UNDISTURBED = "undisturbed"
 _UNDISTURBED_S = 4.0
-_UNDISTURBED_LOAD = [Workload(type="register", clients=16, keys=100)]
-"""Clients in a closed loop, so that the figures show what the cluster can do."""
 _ROUNDS_PER_BOOT = 10
 """Short rounds that share one simulated boot."""
 _STALL_S = 0.1
@@ -126,15 +123,12 @@ def _scenarios(spec: Comparison, topologies: Sequence[Topology]) -> list[Scenari
 
 
 def _undisturbed_scenario(spec: Comparison, topology: Topology) -> Scenario:
-    workloads = _UNDISTURBED_LOAD
-    if topology.system is not None:
-        workloads = [msgspec.structs.replace(one, rate_per_s=None) for one in default_workloads(topology.system)]
     experiment = Experiment(
         name=_UNDISTURBED,
         claim="Nothing fails.",
         topologies=[topology.name],
         duration_s=_UNDISTURBED_S,
-        workloads=workloads,
+        workloads=plan_of(topology).full_load(topology),
         faults=[],
     )
     return Scenario(
@@ -204,9 +198,9 @@ def simulate(batch: Batch) -> Figures:
     try:
         if leaves_changes(first.experiment):  # its cluster has spare machines from the start
             with unwrapped_errors():
-                run, _ = simulation.run_scenario(KUBERNETES, first, seed=batch.seed)
+                run, _ = simulation.run_scenario(system_of(first.topology), first, seed=batch.seed)
             return Figures(runs=[outages.summarize(run, first, batch.rounds[0])])
-        with unwrapped_errors(), closing(BranchingSimulator(KUBERNETES)) as simulator:
+        with unwrapped_errors(), closing(BranchingSimulator(system_of(first.topology))) as simulator:
             if batch.is_short:
                 return Figures(runs=short_rounds.simulate(batch.scenarios, batch.rounds))
             runs = ((simulator.run(one, seed=batch.seed), one) for one in batch.scenarios)

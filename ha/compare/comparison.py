@@ -4,14 +4,12 @@ In a *full round*, each failure on each topology is a whole run, as with ``ha ru
 The rounds after them are *short* (`short_rounds`). The topologies take turns, and each round begins with a different
 one. Runs in the real world follow each other; simulations run in parallel.
 
-A comparison also measures the undisturbed cluster, simulates the loss of every pair of machines (`machine_pairs`), and
-computes how often machines that fail independently stop a topology (`reliability`). The simulations come first,
-so that an interrupted comparison lacks only rounds. Users' systems have neither simulations nor short rounds.
+A comparison also measures the undisturbed cluster, and what the `Plan` of its system adds. That comes first, so that
+an interrupted comparison lacks only rounds.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
 from functools import partial
@@ -24,38 +22,21 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-from ha.cluster.system import KUBERNETES
 from ha.compare import batch_runners as runners
-from ha.compare import batches, machine_pairs, outages, reliability
+from ha.compare import batches
 from ha.compare.batches import Batch, Figures
 from ha.compare.measure import CannotMeasureError, Keep, Listener, Session
-from ha.compare.pool import process_pool
-from ha.experiment import environment, simulation
-from ha.history.comparison import (
-    ComparedRow,
-    ComparedTopology,
-    ComparisonResult,
-    Difference,
-    FailureRun,
-    Reliability,
-)
-from ha.history.result import Machine, SystemRecord
-from ha.spec import Expect, Experiment, Topology, Workload, load
+from ha.compare.reliability import MACHINE_DOWN, REPAIR_S
+from ha.compare.systems import plan_of
+from ha.experiment import environment
+from ha.history.comparison import ComparedRow, ComparisonResult, Difference, FailureRun
+from ha.history.result import Machine
+from ha.spec import Experiment, Topology
 from ha.spec.comparison import ComparedFailure, Comparison, SettlingExperiment
-from ha.spec.override import override, scale_times
 
-_FIRST_STEP = "simulating every pair of machines, and other topologies"
 _OVERHEAD_S = {"embedded": 10.0, "kubernetes": 35.0}
 """By control plane: about how long a real run takes to boot, recover and stop on two cores."""
-_OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.6, "lose-two-of-five": 0.4}
-"""The pace of each extra experiment. They answer the questions that the compared failures do not cover."""
-_OTHER_LOAD = [Workload(type="create", rate_per_s=1.0), Workload(type="deployment", replicas=4)]
 _RESAMPLES = 2000
-_REPAIR_S = 4 * 3600.0
-_MACHINE_DOWN = 4 * _REPAIR_S / reliability.SECONDS_PER_YEAR
-"""The probability that a machine is down. Assumed: it fails four times a year, and each repair takes four hours."""
-_GROUPS = ("write", "cached-read")
-"""The operation groups of `reliability`."""
 _Runner: TypeAlias = Callable[[Session[Figures], Sequence[Batch]], None]
 
 
@@ -75,7 +56,7 @@ def compare(
         directory,
         Figures,
         identity={"comparison": spec, "code": environment.code_digest(), "machine": machine},
-        cases=[*([_FIRST_STEP] if _has_first_step(spec) else []), *(batch.name for batch in planned)],
+        cases=[*_first_steps(spec), *(batch.name for batch in planned)],
         rounds=1,  # the name of a batch contains its rounds
         jobs=jobs,
         listener=listener,
@@ -88,11 +69,11 @@ def compare(
     if not interrupted:
         _check_results(spec.shapes, runs)
     rows, topology = [_row(spec, one) for one in spec.failures if not spec.is_repair(one)], spec.shapes[0]
-    modelled = spec.shapes if _has_first_step(spec) else []
+    plan = plan_of(topology)
     return ComparisonResult(
         name=spec.name,
         question=spec.question,
-        topologies=[_describe(topology, name) for topology, name in zip(spec.shapes, spec.topology_names, strict=True)],
+        topologies=list(map(plan.describe, spec.shapes, spec.topology_names)),
         rows=rows,
         repairs=[_row(spec, one) for one in spec.failures if spec.is_repair(one)],
         rounds=spec.rounds,
@@ -101,9 +82,9 @@ def compare(
         other_runs=[run for figures in found for run in figures.other_runs],
         differences=list(_differences(rows, runs, [topology.name for topology in spec.shapes])),
         pairs=[pairs for figures in found for pairs in figures.pairs],
-        reliability=[_reliability(one, group) for one in modelled for group in _GROUPS],
-        machine_down=_MACHINE_DOWN,
-        repair_s=_REPAIR_S,
+        reliability=plan.reliability(spec.shapes) if spec.has_failures else [],
+        machine_down=MACHINE_DOWN,
+        repair_s=REPAIR_S,
         world=spec.world,
         engine=topology.etcd.engine,
         control_plane=topology.control_plane.engine,
@@ -132,7 +113,10 @@ def _measure(
         if spec.world == "real":
             time = f"about {_minutes(pending)} min{', divided among the workers' if is_distributed else ''}"
             session.listener.note(f"this takes {time}; after Ctrl-C, the same command continues")
-        _run_first_step(session, spec)
+        for title in _first_steps(spec):
+            if not session.figures(title):
+                session.listener.step(session.done, session.total, title)
+                session.record(0, title, plan_of(spec.shapes[0]).first_steps[title](spec.shapes, session.jobs))
         measure(session, pending)
     except KeyboardInterrupt:
         if not any(figures.runs or figures.undisturbed for figures in runners.finished(session)):
@@ -198,41 +182,12 @@ def _relative_to(directory: Path, run: FailureRun) -> FailureRun:
     return msgspec.structs.replace(run, directory=run.directory.removeprefix(f"../{directory.name}/"))
 
 
-def _has_first_step(spec: Comparison) -> bool:
-    """Pairs of machines and yearly figures belong to failures of Kubernetes, not to Systems or repairs."""
-    return spec.has_failures and not spec.of_systems
-
-
-def _run_first_step(session: Session[Figures], spec: Comparison) -> None:
-    if not _has_first_step(spec) or session.figures(_FIRST_STEP):
-        return
-    session.listener.step(session.done, session.total, _FIRST_STEP)
-    with process_pool(session.jobs) as pool:
-        others = pool.map_async(_simulate_other, _OTHER_EXPERIMENTS)
-        pairs = machine_pairs.simulate(spec.shapes, pool)
-        session.record(0, _FIRST_STEP, Figures(pairs=pairs, other_runs=others.get()))
-
-
-def _simulate_other(name: str) -> FailureRun:
-    """Simulate an experiment of the catalogue on its first topology, with few clients."""
-    scenario = override(load.scenario(name), timings="upstream")
-    paced = scale_times(scenario.experiment, _OTHER_EXPERIMENTS[name])
-    experiment = msgspec.structs.replace(paced, workloads=_OTHER_LOAD, observe_s=10.0, expect=Expect())
-    scenario = msgspec.structs.replace(scenario, experiment=experiment)
-    run, _ = simulation.run_scenario(KUBERNETES, scenario, seed=1)
-    return outages.summarize(run, scenario, 0)
+def _first_steps(spec: Comparison) -> list[str]:
+    """A comparison of repairs has none."""
+    return list(plan_of(spec.shapes[0]).first_steps) if spec.has_failures else []
 
 
 # ---- the result
-
-
-def _describe(topology: Topology, source: str) -> ComparedTopology:
-    machines, system = dict(Counter(topology.node_roles.values())), SystemRecord.of(topology)
-    etcd = topology.etcd.topology if system is None else ""
-    placement = topology.load_balancer.placement
-    return ComparedTopology(
-        name=topology.name, source=source, etcd=etcd, machines=machines, system=system, placement=placement
-    )
 
 
 def _row(spec: Comparison, failure: ComparedFailure) -> ComparedRow:
@@ -241,18 +196,6 @@ def _row(spec: Comparison, failure: ComparedFailure) -> ComparedRow:
         title=failure.title,
         experiments={topology.name: spec.scenario(topology, failure).experiment.name for topology in spec.shapes},
         obstacles={name: reason for name, reason in obstacles.items() if reason is not None},
-    )
-
-
-def _reliability(topology: Topology, group: str) -> Reliability:
-    share = reliability.probability(topology, group, _MACHINE_DOWN)
-    simulated = reliability.simulated_share(topology, group, machine_down=_MACHINE_DOWN, repair_s=_REPAIR_S, seed=1)
-    return Reliability(
-        topology=topology.name,
-        group=group,
-        probability=share,
-        down_s_per_year=share * reliability.SECONDS_PER_YEAR,
-        simulated_s_per_year=simulated * reliability.SECONDS_PER_YEAR,
     )
 
 

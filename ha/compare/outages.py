@@ -140,8 +140,7 @@ def _has_stalled(operation: Operation, stalls: Sequence[Window], end_s: float) -
 
 
 def _hit_leader(run: Run, fault: FaultRecord) -> bool:
-    if run.result.system is not None:
-        claims = [one for one in run.events if isinstance(one, LeaderClaim) and one.at_s <= fault.injected_s]
+    if claims := [one for one in run.events if isinstance(one, LeaderClaim) and one.at_s <= fault.injected_s]:
         return any({one.node: one.leads for one in claims if one.node in fault.nodes}.values())
     samples = [one for one in run.events if isinstance(one, MemberSample) and one.at_s <= fault.injected_s]
     return next((one.leader for one in reversed(samples) if one.leader), None) in fault.nodes

@@ -18,6 +18,9 @@ from numpy.typing import NDArray
 from ha.spec import Topology
 
 SECONDS_PER_YEAR = 365.25 * 86400
+REPAIR_S = 4 * 3600.0
+MACHINE_DOWN = 4 * REPAIR_S / SECONDS_PER_YEAR
+"""The probability that a machine is down. Assumed: it fails four times a year, and each repair takes four hours."""
 _YEARS = 50_000
 """Length of the Monte Carlo simulation."""
 

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
-from math import inf
 
 from msgspec.structs import replace
 from rich.console import Group, RenderableType
@@ -13,28 +11,19 @@ from rich.table import Table
 from rich.text import Text
 
 from ha.compare.report import repairs
-from ha.compare.report.cells import Cell, cell, runs
-from ha.compare.report.promises import conclusions, kept
-from ha.compare.report.yearly import yearly, years
+from ha.compare.report.cells import cell, runs
+from ha.compare.report.yearly import yearly
+from ha.compare.systems import wording_of
 from ha.history.comparison import KEPT_WRITE, ComparedRow, ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
 from ha.report.terminal import plain_table
 
 RESULT, TABLE, REPORT = "comparison.json", "comparison.csv", "report.html"
-_SIMILAR = 1.1
-"""Yearly times whose ratio is below this are similar."""
-_CLEARLY_LONGER = 2
-"""A degradation decides the advice if it lasts this many times longer on one topology."""
 
 
 def report_file(run: FailureRun) -> str:
     """The report of a run, relative to the page. Empty for simulations."""
     return f"{run.directory}/{REPORT}" if run.directory else ""
-
-
-def scenario_file(topology: str, experiment: str) -> str:
-    """The file that repeats one failure on a user's system, relative to the page."""
-    return f"scenarios/{topology}/{experiment}.yaml"
 
 
 def timings_note(result: ComparisonResult) -> str:
@@ -54,14 +43,8 @@ def write_groups(result: ComparisonResult) -> list[str]:
 
 
 def clients_note(result: ComparisonResult, group: str = "") -> str:
-    """Name the clients whose writes a table shows. Empty for users' systems, which bring their own."""
-    if result.of_systems:
-        return ""
-    if (group or result.main_group) != KEPT_WRITE:
-        return "Clients that reconnect after a timeout"
-    full = len({run.round for run in result.runs if not run.is_short})
-    rounds = f" ({text.plural(full, 'full round')})" if any(run.is_short for run in result.runs) else ""
-    return f"Clients that keep their connection, as in Go{rounds}"
+    """Name the clients whose writes a table shows. Empty if the system brings its own."""
+    return wording_of(result).clients(group or result.main_group)
 
 
 def machines(topology: ComparedTopology) -> str:
@@ -71,7 +54,7 @@ def machines(topology: ComparedTopology) -> str:
 def problems(result: ComparisonResult) -> list[str]:
     """Describe each run that violated an invariant, and count the inconclusive ones."""
     lines = [f"✗ {run.experiment} on {run.topology}: {run.reason}" for run in result.runs if run.verdict == "fail"]
-    if result.of_systems:  # their violations are in the table
+    if wording_of(result).verdicts:  # the violations are in the table
         lines = []
     reasons = [run.reason for run in result.runs if run.verdict == "inconclusive" and not _is_unchecked(run)]
     if reasons:
@@ -97,76 +80,8 @@ def model_note(result: ComparisonResult) -> str:
 
 
 def advice(result: ComparisonResult) -> list[str]:
-    """Which of two topologies to choose by default, and when to choose the other. Empty unless there are two.
-
-    For users' systems: whether each kept its promises.
-    """
-    if result.of_systems:
-        return conclusions(result)
-    if len(result.topologies) != 2 or result.interrupted or (result.repairs and not result.rows):
-        return []
-    small, large = sorted(result.topologies, key=lambda one: one.control_machines)
-    found = years(result)
-    if small.control_machines == large.control_machines:
-        return _between_equals(result, small, large)
-    needs = f"needs {machines(small)} instead of {large.control_machines}"
-    if found[small.name].cluster_s <= _SIMILAR * found[large.name].cluster_s:
-        reason, price = _weakness(result, large, small), _weakness(result, small, large)
-        choice = f"Choose {small.name}: {reason}." if reason else f"Choose {small.name} by default: it {needs}."
-        return [f"{choice} But {price}." if price else choice, _exception(result, small, large)]
-    if not found[large.name].is_complete:  # a lower bound cannot win
-        return [f"{small.name} {needs}, but its writes fail for longer.", "Measure all failures before you choose."]
-    reason = _weakness(result, small, large) or f"on {small.name}, writes fail for longer in a year"
-    return [f"Choose {large.name}: {reason}.", f"Choose {small.name} only to save machines: it {needs}."]
-
-
-def _between_equals(result: ComparisonResult, first: ComparedTopology, second: ComparedTopology) -> list[str]:
-    """Recommend one of two topologies of the same size, if it is clearly better in a failure and worse in none."""
-    for own, other in ((first, second), (second, first)):
-        costs = ((cell(result, row, own.name), cell(result, row, other.name)) for row in result.rows)
-        stops = any(others.survives and not mine.survives for mine, others in costs)
-        if (reason := _weakness(result, other, own)) and not stops and not _weakness(result, own, other):
-            return [f"Choose {own.name}: {reason}."]
-    return []
-
-
-def _weakness(result: ComparisonResult, topology: ComparedTopology, other: ComparedTopology) -> str:
-    """Describe the worst degradation that is clearly shorter on the other topology. Empty if there is none."""
-    worst = max(_degraded_only_on(result, topology, other), key=_degraded_s, default=None)
-    if worst is None:
-        return ""
-    share = text.percent(worst.share)
-    return f"on {topology.name}, one faulty machine can disrupt {share} of writes {worst.degradation_lasts}"
-
-
-def _degraded_s(found: Cell) -> float:
-    if found.until_repair or found.is_degraded_until_repair:
-        return inf
-    return max(found.median_s, found.longest_degradation.length_s if found.longest_degradation else 0.0)
-
-
-def _degraded_only_on(result: ComparisonResult, topology: ComparedTopology, other: ComparedTopology) -> Iterator[Cell]:
-    """Yield the cells in which one machine degrades writes for clearly longer than on the other topology."""
-    for row in result.rows:
-        own, others = cell(result, row, topology.name), cell(result, row, other.name)
-        is_single = all(len(run.machines) <= 1 for run in runs(result, topology.name, row.experiments[topology.name]))
-        is_comparable = is_single and own.degradation and others.survives
-        if is_comparable and _degraded_s(own) > _CLEARLY_LONGER * _degraded_s(others):
-            yield own
-
-
-def _exception(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
-    """The failures that only the larger topology survives. Rows that are one experiment on the smaller count once."""
-    costs = [(row, cell(result, row, small.name), cell(result, row, large.name)) for row in result.rows]
-    titles: dict[str, str] = {}
-    for row, own, other in costs:
-        if own.until_repair and other.survives:
-            titles.setdefault(row.experiments[small.name], row.title[0].lower() + row.title[1:])
-    if not titles and any(own.is_undecided and own.outages and not other.until_repair for _, own, other in costs):
-        return f"Some runs were too short or too busy to show whether {small.name} needs a repair."
-    if not titles:
-        return f"No measured failure justifies the additional machines of {large.name}."
-    return f"Choose {large.name} only if writes must survive this: {'; '.join(titles.values())}."
+    """The answer of the comparison. It may be empty."""
+    return wording_of(result).advice()
 
 
 # ---- terminal
@@ -178,7 +93,7 @@ def render(result: ComparisonResult) -> RenderableType:
     if result.rows:
         parts += [Text(f"What happens to writes, {measured(result)}:", style="italic")]
         for group in write_groups(result):
-            title = [] if result.of_systems else [Text(f"{clients_note(result, group)}:", style="bold")]
+            title = [Text(f"{clients}:", style="bold")] if (clients := clients_note(result, group)) else []
             parts.append(Group(*title, _table(result, group)))
     if result.repairs:
         parts += [Text(f"What each repair costs, {measured(result)}:", style="italic"), _repairs(result)]
@@ -186,7 +101,7 @@ def render(result: ComparisonResult) -> RenderableType:
         Text(model_note(result)),
         Text("\n".join(problems(result)), style="yellow"),
         Text("\n".join(advice(result)), style="bold"),
-        Text("" if result.of_systems else yearly(result)),
+        Text(yearly(result)),
     ]
     return Group(*(Padding(part, (0, 0, 1, 0)) for part in parts if part))
 
@@ -201,12 +116,7 @@ def measured(result: ComparisonResult) -> str:
     counts = Counter((run.topology, run.experiment) for run in result.runs)
     limit = "up to " if min(counts.values(), default=0) < result.rounds else ""
     rounds = f"median of {limit}{result.rounds} rounds" if result.rounds > 1 else "one round"
-    if result.of_systems:
-        return rounds
-    store = f"etcd {result.versions['etcd']}" if "etcd" in result.versions else "embedded store"
-    world = "simulated, " if result.world == "sim" else ""
-    control_plane = f"Kubernetes {result.versions['kubernetes']}, " if is_real(result) else ""
-    return f"{rounds} ({world}{control_plane}{store}, {result.timings} timings)"
+    return rounds + wording_of(result).setting
 
 
 def _table(result: ComparisonResult, group: str) -> Table:
@@ -227,5 +137,6 @@ def _repairs(result: ComparisonResult) -> Table:
 def _words(result: ComparisonResult, row: ComparedRow, topology: str, group: str) -> str:
     if topology in row.obstacles:
         return "not possible"
-    promises = kept(runs(result, topology, row.experiments[topology])) if result.of_systems else ""
+    verdicts = wording_of(result).verdicts
+    promises = verdicts(runs(result, topology, row.experiments[topology])) if verdicts else ""
     return "\n".join(filter(None, [promises, *cell(result, row, topology, group).brief]))

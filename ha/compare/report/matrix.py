@@ -5,22 +5,24 @@ An outage until repair colours its cell, and a short one the edge of the cell. C
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from urllib.parse import quote
 
 from ha.check.availability import FLOOR_S
 from ha.compare.report.cells import Cell, cell, runs
-from ha.compare.report.comparison import clients_note, machines, model_note, report_file, timings_note, write_groups
-from ha.compare.report.promises import kept
+from ha.compare.report.comparison import clients_note, model_note, report_file, timings_note, write_groups
 from ha.compare.report.timelines import anchor
+from ha.compare.systems import Wording, wording_of
 from ha.history.comparison import ComparedRow, ComparedTopology, ComparisonResult, FailureRun
 from ha.report import text
 from ha.report.markup import Markup, el, fragment, scrolling
+from ha.report.presentation import presentation_type
 from ha.report.strips import dot_strip
 
 
 def lead(result: ComparisonResult) -> str:
-    clients = "" if result.of_systems else f"{clients_note(result)}. "
+    clients = f"{note}. " if (note := clients_note(result)) else ""
     return (
         f"{clients}How long no write succeeded, and what share failed or was slow. "
         f"A pause of up to {text.seconds(FLOOR_S)} counts as no outage. "
@@ -30,7 +32,7 @@ def lead(result: ComparisonResult) -> str:
 
 
 def matrix(result: ComparisonResult) -> Markup:
-    columns = [el("th", topology.name, el("small", _hosts(topology)), scope="col") for topology in result.topologies]
+    columns = [el("th", one.name, el("small", wording_of(result).hosts(one)), scope="col") for one in result.topologies]
     cells = [cell(result, row, topology.name) for row in result.rows for topology in result.topologies]
     scale_s = max([FLOOR_S, *(length_s for one in cells if one.survives for length_s in one.lengths_s)])
     rows = [
@@ -52,14 +54,6 @@ def matrix(result: ComparisonResult) -> Markup:
     )
 
 
-def _hosts(topology: ComparedTopology) -> str:
-    """``6 machines for the control plane, 3 only for etcd``."""
-    if topology.system is not None:
-        return ", ".join(text.plural(n, f"{role} node") for role, n in topology.machines.items())
-    etcd = "each with etcd" if topology.etcd == "stacked" else f"{topology.machines.get('etcd', 0)} only for etcd"
-    return f"{machines(topology)} for the control plane, {etcd}"
-
-
 def _look(found: Cell) -> str:
     if not found.is_measured:
         return "c-none"
@@ -77,33 +71,31 @@ def _cost(result: ComparisonResult, row: ComparedRow, topology: ComparedTopology
     has_outage = found.survives and first != found.degradation
     spread = found.spread if has_outage and found.spread not in others else ""
     details = [spread, text.plural(len(found.outages), "round")]
-    is_violated = result.of_systems and any(run.verdict == "fail" for run in own)
+    wording = wording_of(result)
+    is_violated = wording.verdicts and any(run.verdict == "fail" for run in own)
     return el(
         "td",
         el("span", [_report_link(run, result.main_group) for run in own if run.directory], class_="reports"),
-        el("div", el("b", kept(own))) if result.of_systems else None,
+        el("div", el("b", wording.verdicts(own))) if wording.verdicts else None,
         el("a", el("b", first), href=f"#{anchor(result, row)}"),
         dot_strip(str(found), found.lengths_s, scale_s) if has_outage else None,
         [el("small", words, class_="degraded") for words in others],
-        el("small", " · ".join(filter(None, [*details, _machines_hit(own, topology)]))),
+        el("small", " · ".join(filter(None, [*details, _machines_hit(own, topology, wording)]))),
         class_="c-down" if is_violated else _look(found),
     )
 
 
-def _machines_hit(found: Sequence[FailureRun], topology: ComparedTopology) -> str:
+def _machines_hit(found: Sequence[FailureRun], topology: ComparedTopology, wording: Wording) -> str:
     """``2 control planes · hit the etcd leader``: the machines by role, since each round may hit others."""
     hit = next((run.machines for run in found if run.machines), [])
     led = sum(run.hit_leader for run in found)
-    leader = f" · hit the {'leader' if topology.system else 'etcd leader'}" if led else ""
+    leader = f" · hit {presentation_type(topology.system_name).leader}" if led else ""
     if 0 < led < len(found):
         leader += f" in {led} of {len(found)} rounds"
     if len(hit) == sum(topology.machines.values()) > 1:
         return "every machine of the cluster"
     roles = [name.rstrip("0123456789").rstrip("-") for name in hit]
-    nouns = {role: "etcd machine" if role == "etcd" else role.replace("-", " ") for role in roles}
-    if topology.system is not None:
-        nouns = {role: f"{role} node" for role in roles}
-    return ", ".join(text.plural(roles.count(role), noun) for role, noun in nouns.items()) + leader
+    return ", ".join(text.plural(n, wording.noun(role)) for role, n in Counter(roles).items()) + leader
 
 
 def _report_link(run: FailureRun, group: str) -> Markup:

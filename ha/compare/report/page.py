@@ -18,22 +18,12 @@ import msgspec
 
 from ha.compare.report import repairs
 from ha.compare.report.cells import Cell, runs
-from ha.compare.report.comparison import (
-    REPORT,
-    RESULT,
-    TABLE,
-    advice,
-    is_real,
-    measured,
-    problems,
-    report_file,
-    scenario_file,
-    timings_note,
-)
+from ha.compare.report.comparison import REPORT, RESULT, TABLE, advice, measured, problems, report_file
 from ha.compare.report.matrix import lead, matrix, other_groups
-from ha.compare.report.statements import STATEMENTS, Finding, Statement, examine
+from ha.compare.report.statements import Finding, Statement, examine
 from ha.compare.report.timelines import anchor, timelines
 from ha.compare.report.yearly import assumptions, parts, yearly
+from ha.compare.systems import wording_of
 from ha.history.comparison import (
     KEPT_WRITE,
     ComparedRow,
@@ -58,8 +48,6 @@ from ha.report.markup import (
     page,
     section,
 )
-from ha.spec.override import REAL_RATE_PER_S_MAX
-from ha.spec.timings import PRESETS
 
 _COLUMNS = (
     "round",
@@ -147,7 +135,7 @@ def _body(result: ComparisonResult) -> Markup:
         else None,
         section("Cost without a failure", None, _undisturbed(result)) if result.rows else None,
         None
-        if result.of_systems or not result.rows
+        if not wording_of(result).statements or not result.rows
         else section("Questions that these runs answer", None, _statements(result)),
         section("Limits", None, _limits(result), _environment(result)),
         section("Repeat it", None, _commands(result)),
@@ -252,9 +240,8 @@ _UNDISTURBED: dict[str, tuple[Callable[[UndisturbedRun], float | None], Callable
 
 
 def _undisturbed(result: ComparisonResult) -> Markup:
-    rows = [("Machines of the control plane", [str(topology.control_machines) for topology in result.topologies])]
-    if result.of_systems:
-        rows = [("Nodes", [str(sum(topology.machines.values())) for topology in result.topologies])]
+    wording = wording_of(result)
+    rows = [(wording.size_title, [str(wording.size(topology)) for topology in result.topologies])]
     if not result.undisturbed:
         note = "Latency, throughput and memory are measured in the real world only."
         return fragment(_side_by_side(result, rows), el("p", note, class_="note"))
@@ -283,7 +270,7 @@ def _side_by_side(result: ComparisonResult, rows: Sequence[tuple[str, Sequence[s
 
 def _statements(result: ComparisonResult) -> Markup:
     """The statements. Those with a figure in this comparison come first."""
-    findings = [(one, examine(one, result)) for one in STATEMENTS]
+    findings = [(one, examine(one, result)) for one in wording_of(result).statements]
     findings.sort(key=lambda pair: pair[1] is None)
     return el("dl", [_statement(result, one, found) for one, found in findings], class_="statements")
 
@@ -306,25 +293,9 @@ def _statement(result: ComparisonResult, one: Statement, found: Finding | None) 
 
 # ---- limits and commands
 
-_EMBEDDED_LIMITS = (
-    "The clusters run without TLS.",
-    "API server, scheduler, controllers and kubelet are reimplementations in Python.",
-)
-_REAL_LIMITS = (
-    "The kubelet and kube-proxy are reimplementations in Python.",
-    "The pairs of machines and the other topologies are simulated, with the embedded control plane.",
-)
-
 
 def _limits(result: ComparisonResult) -> Markup:
-    limits = [
-        "All machines share one computer: its processor, kernel and disk.",
-    ]
-    if result.of_systems:
-        limits.append("An outage that lasts as long as its fault is a lower bound: the failover may need more time.")
-    else:
-        limits.append(f"Timings: {result.timings}.{timings_note(result)}")
-        limits += _REAL_LIMITS if is_real(result) else _EMBEDDED_LIMITS
+    limits = ["All machines share one computer: its processor, kernel and disk.", *wording_of(result).limits]
     if stalled_s := sum(run.stalled_s for run in result.runs):
         limits.append(
             f"The computer stalled for {text.seconds(stalled_s)} in all. Requests that it held up are left out."
@@ -340,28 +311,20 @@ def _limits(result: ComparisonResult) -> Markup:
 
 
 def _environment(result: ComparisonResult) -> Markup:
-    programs = [
-        ("control plane", result.control_plane),
-        ("etcd", result.engine),
-        ("load balancer", result.load_balancer),
-        ("behaviour", result.behaviour),
-    ]
+    wording = wording_of(result)
     facts = [
         ("started", result.started),
         ("duration", text.long_time(result.duration_s)),
         ("rounds", str(result.rounds)),
         ("world", result.world),
-        *([] if result.of_systems else programs),
+        *wording.programs.items(),
         ("commit", result.commit or "unknown"),
     ]
-    timings = ((name.replace("_", " "), text.seconds(value)) for name, value in result.timings_s.items())
     place = text.machine_facts(result.machine, result.versions)
-    tables = {"Comparison": facts, "Machine and versions": place}
-    if not result.of_systems:
-        tables[f"Timings: {result.timings}"] = list(timings)
+    tables = {"Comparison": facts, "Machine and versions": place, **wording.tables}
     return fragment(
         el("p", "Data: ", el("a", RESULT, href=RESULT), ", ", el("a", TABLE, href=TABLE)),
-        folded("Machine and versions" if result.of_systems else "Machine, versions and timings", fact_columns(tables)),
+        folded(wording.tables_title, fact_columns(tables)),
     )
 
 
@@ -392,18 +355,4 @@ def _command(result: ComparisonResult, row: ComparedRow, topology: ComparedTopol
     """``ha run …``, with the program as in the command of the comparison."""
     words = shlex.split(result.repeat)
     program = words[: words.index("ha") + 1] if "ha" in words else ["ha"]
-    if result.of_systems:
-        file = scenario_file(topology.name, row.experiments[topology.name])
-        return shlex.join([*program, "run", f"{result.run_dir}/{file}"])
-    options = {
-        "--chaos": row.experiments[topology.name],
-        "--engine": result.engine,
-        "--load-balancer": "haproxy" if "haproxy" in result.versions else None,
-        "--control-plane": "kubernetes" if is_real(result) else None,
-        "--max-rate": f"{REAL_RATE_PER_S_MAX:g}" if is_real(result) else None,
-        "--timings": result.timings if result.timings in PRESETS else None,
-        "--behaviour": "hardened" if result.behaviour == "hardened" else None,
-        "--world": "sim" if result.world == "sim" else None,
-    }
-    given = [word for option, value in options.items() if value is not None for word in (option, value)]
-    return shlex.join([*program, "run", topology.source or topology.name, *given])
+    return shlex.join([*program, "run", *wording_of(result).run_arguments(topology, row.experiments[topology.name])])

@@ -1,0 +1,84 @@
+"""The comparison of Kubernetes clusters.
+
+It also simulates the loss of every pair of machines (`machine_pairs`), and computes how often machines that fail
+independently stop a topology (`reliability`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from ha.cluster.system import KUBERNETES
+from ha.compare import machine_pairs, outages, reliability
+from ha.compare.batches import Figures
+from ha.compare.pool import process_pool
+from ha.compare.reliability import MACHINE_DOWN, REPAIR_S
+from ha.compare.systems import Plan
+from ha.experiment import simulation
+from ha.history.comparison import ComparedTopology, FailureRun, Reliability
+from ha.spec import Expect, Topology, Workload, load
+from ha.spec.comparison import Comparison
+from ha.spec.override import override, scale_times
+
+_BENCHMARK = "stacked-or-external"
+_OTHER_EXPERIMENTS = {"kill-worker": 0.85, "lose-one-of-two": 0.6, "lose-two-of-five": 0.4}
+"""The pace of each extra experiment. They answer the questions that the compared failures do not cover."""
+_OTHER_LOAD = [Workload(type="create", rate_per_s=1.0), Workload(type="deployment", replicas=4)]
+_GROUPS = ("write", "cached-read")
+"""The operation groups of `reliability`."""
+
+
+class KubernetesPlan(Plan):
+    quick_failures = 4
+    inputs = (_BENCHMARK,)
+
+    def __init__(self) -> None:
+        self.first_steps = {"simulating every pair of machines, and other topologies": _simulate}
+
+    def default(self, _names: Sequence[str]) -> Comparison:
+        spec = load.load_benchmark(_BENCHMARK)
+        assert isinstance(spec, Comparison), f"{_BENCHMARK} is a comparison"
+        return spec
+
+    def full_load(self, _topology: Topology) -> list[Workload]:
+        return [Workload(type="register", clients=16, keys=100)]
+
+    def prepare(self, spec: Comparison, target: Path) -> None:
+        """The options of ``ha run`` repeat a cell, so it needs no file."""
+
+    def reliability(self, topologies: Sequence[Topology]) -> list[Reliability]:
+        return [_reliability(one, group) for one in topologies for group in _GROUPS]
+
+    def describe(self, topology: Topology, source: str) -> ComparedTopology:
+        return msgspec.structs.replace(super().describe(topology, source), etcd=topology.etcd.topology)
+
+
+def _simulate(topologies: Sequence[Topology], jobs: int) -> Figures:
+    with process_pool(jobs) as pool:
+        others = pool.map_async(_simulate_other, _OTHER_EXPERIMENTS)
+        return Figures(pairs=machine_pairs.simulate(topologies, pool), other_runs=others.get())
+
+
+def _simulate_other(name: str) -> FailureRun:
+    """Simulate an experiment of the catalogue on its first topology, with few clients."""
+    scenario = override(load.scenario(name), timings="upstream")
+    paced = scale_times(scenario.experiment, _OTHER_EXPERIMENTS[name])
+    experiment = msgspec.structs.replace(paced, workloads=_OTHER_LOAD, observe_s=10.0, expect=Expect())
+    scenario = msgspec.structs.replace(scenario, experiment=experiment)
+    run, _ = simulation.run_scenario(KUBERNETES, scenario, seed=1)
+    return outages.summarize(run, scenario, 0)
+
+
+def _reliability(topology: Topology, group: str) -> Reliability:
+    share = reliability.probability(topology, group, MACHINE_DOWN)
+    simulated = reliability.simulated_share(topology, group, machine_down=MACHINE_DOWN, repair_s=REPAIR_S, seed=1)
+    return Reliability(
+        topology=topology.name,
+        group=group,
+        probability=share,
+        down_s_per_year=share * reliability.SECONDS_PER_YEAR,
+        simulated_s_per_year=simulated * reliability.SECONDS_PER_YEAR,
+    )
