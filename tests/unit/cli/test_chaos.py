@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import socket
+from collections.abc import Iterator
 from types import SimpleNamespace
 
 import pytest
@@ -12,11 +14,14 @@ from ha.spec.load import load_topology
 
 
 @pytest.fixture(autouse=True)
-def _cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+def _cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     shape = load_topology("stacked-3")
     nodes = [SimpleNamespace(name=name) for name in shape.node_roles]
-    state = SimpleNamespace(token="t", shape=shape, nodes=nodes, chaos="127.0.0.1:1")
-    monkeypatch.setattr(chaos, "running_cluster", lambda _name: state)
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        state = SimpleNamespace(token="t", shape=shape, nodes=nodes, chaos=f"127.0.0.1:{refusing.getsockname()[1]}")
+        monkeypatch.setattr(chaos, "running_cluster", lambda _name: state)
+        yield
 
 
 def test_unknown_target_suggests_the_nearest(capsys: pytest.CaptureFixture[str]) -> None:
