@@ -29,7 +29,9 @@ def test_silent_cluster_is_found_and_not_healthy(file: str, health: str, tmp_pat
         stored["pid"], stored["pid_started"] = daemon.identity()
         cluster = local_cluster(stored["name"])
         cluster.directory.mkdir(parents=True)
-        cluster.file.write_text(json.dumps(stored | {"nodes": [], "tls": {}}))  # proxies have fixed ports
+        # Load balancers and proxies would be queried on their fixed ports.
+        nodes = [node | {"components": []} for node in stored["nodes"] if node["role"] != "load-balancer"]
+        cluster.file.write_text(json.dumps(stored | {"nodes": nodes, "tls": {}}))
         assert main(["status"]) == errors.FAILED
         assert health in capsys.readouterr().out
         assert main(["top", "--once"]) == errors.FAILED
