@@ -8,13 +8,13 @@ from pathlib import Path
 from posixpath import relpath
 
 from ha.spec import parse
-from ha.spec.config_lines import Named, read_config
 from ha.spec.foreign import kind, kubeadm
 from ha.spec.foreign.draft import Draft
 from ha.spec.foreign.fields import api_group, child, items, text
 from ha.spec.foreign.settings import Setting
-from ha.spec.haproxy import HaproxyFile, read_haproxy
-from ha.spec.keepalived import KeepalivedFile, read_keepalived
+from ha.spec.kubernetes.config_lines import Named, read_config
+from ha.spec.kubernetes.haproxy import HaproxyFile, read_haproxy
+from ha.spec.kubernetes.keepalived import KeepalivedFile, read_keepalived
 from ha.spec.parse import Node
 from ha.spec.problems import ROOT, Problem, SpecError
 
