@@ -45,6 +45,7 @@ NAMES = [
     ("ha.cluster", "ha.cluster.view", "View"),
     ("ha.cluster", "ha.first_release", "node_names"),
     ("ha.cluster", "ha.system", "NodePlan NoLeaderSeenError NotReadyError"),
+    ("ha.compare.report.comparison", "ha.compare.systems", "scenario_file"),
     ("ha.history.formats", "ha.first_release", "registry"),
     ("ha.history.formats", "ha.history.formats.format", "excerpt"),
     ("ha.live.snapshot", "ha.live.kubernetes.presentation", "api_server_state"),
