@@ -65,11 +65,10 @@ def judge(
 ) -> Run:
     """Return the run with its result. `started` is in UTC. `repeat`: the command that repeats the run."""
     topology, experiment = scenario.topology, scenario.experiment
-    standards = _standards(system)
     run = _recorded(scenario, observed, recording.operations, recording.events, recording.watches)
-    load, measured = run.load, standards.measured(run)
+    measured = _standards(system).measured(run)
     outages = availability.unavailability(measured, observed.load_start_s, observed.load_end_s)
-    slow_s = _slow_s(standards, scenario, measured)
+    slow_s = _slow_s(_standards(system), scenario, measured)
     degraded = degradation.degradation(measured, observed.load_start_s, observed.load_end_s, slow_s=slow_s)
     by_kind = clients.by_kind(scenario, measured, observed.load_start_s, observed.load_end_s, slow_s)
     recoveries = recovery.recoveries(recording.events, measured, run.nodes, scenario, run.final_reads)
@@ -89,9 +88,9 @@ def judge(
         checks=found.checks,
         notes=[*found.notes, *version_warnings(topology)],
         overload=found.overload,
-        untried_faults=standards.untried_faults(run),
+        untried_faults=_standards(system).untried_faults(run),
         arrivals=observed.arrivals,
-        operations=summary.counts(load),
+        operations=summary.counts(run.load),
         watches=summary.watch_counts(recording.watches),
         unavailability=outages,
         degradation=degraded,

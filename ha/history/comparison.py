@@ -256,8 +256,3 @@ class ComparisonResult(msgspec.Struct, frozen=True, kw_only=True):
     def system_name(self) -> str:
         """All topologies of a comparison have the same."""
         return self.topologies[0].system_name if self.topologies else "kubernetes"
-
-    @property
-    def of_systems(self) -> bool:
-        """Whether it compares users' systems. Then the fields about Kubernetes and its timings do not apply."""
-        return any(topology.system is not None for topology in self.topologies)

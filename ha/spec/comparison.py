@@ -175,11 +175,6 @@ class Comparison(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return not all(map(self.is_repair, self.failures))
 
     @property
-    def of_systems(self) -> bool:
-        """Whether it compares users' systems. Their faults last as written, and all their rounds are full."""
-        return any(shape.system is not None for shape in self.shapes)
-
-    @property
     def first_short_round(self) -> int:
         """The index of the first short round, or `rounds` if there is none. A real control plane has none."""
         if not all(shape.rules.has_short_rounds() for shape in self.shapes):
