@@ -51,8 +51,6 @@ class _Node(Machine, Protocol):
 
 
 class Shell:
-    is_ordinary_user = False
-
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self.machines: dict[str, _Node] = {}

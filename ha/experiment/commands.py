@@ -191,7 +191,7 @@ class _Command:
             problems=str(private / "problems"),
             sandbox=self._sandbox(env, has_own_network=has_own_network),
             has_own_network=has_own_network,
-            is_ordinary_user=self._running.shell.is_ordinary_user,
+            is_ordinary_user=getattr(self._running.shell, "is_ordinary_user", False),
         )
 
     def _sandbox(self, env: Mapping[str, str], *, has_own_network: bool) -> Sandbox:

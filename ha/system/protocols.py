@@ -110,10 +110,7 @@ class Selection(Protocol):
 
 
 class Shell(Protocol):
-    """What a system adds for the commands of ``run`` steps."""
-
-    is_ordinary_user: bool
-    """Whether its programs, and so the commands, run as an ordinary user inside their namespaces."""
+    """What a system adds for the commands of ``run`` steps. It may have the attribute `is_ordinary_user`."""
 
     def prepare(self, node: str, disks: Path, private: Path, /) -> Mapping[str, str]:
         """Return the variables of a command on a node. `disks`: the directory with the disks of its processes.
