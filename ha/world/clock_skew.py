@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import prod
 
 from ha.world.disturbances import ClockDisturbance, ClockOffset, ClockRate
 
@@ -24,11 +25,7 @@ class ClockSkew:
     @property
     def rate(self) -> float:
         """Speed of the clock; 1 is correct."""
-        rate = 1.0
-        for disturbance in self._disturbances:
-            if isinstance(disturbance, ClockRate):
-                rate *= disturbance.rate
-        return rate
+        return prod((one.rate for one in self._disturbances if isinstance(one, ClockRate)), start=1.0)
 
     @property
     def offset_s(self) -> float:

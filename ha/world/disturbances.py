@@ -7,7 +7,7 @@ wait because of it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from itertools import permutations
 from typing import TypeAlias
 
@@ -150,8 +150,18 @@ def index_in_force(disturbance: Disturbance, in_force: Sequence[Disturbance]) ->
 def affected_nodes(disturbance: Disturbance) -> list[str]:
     """The nodes that a disturbance names, sorted."""
     if isinstance(disturbance, LinkDisturbance):
-        return sorted({node for link in disturbance.links for node in link})
+        return ends_of(disturbance.links)
     return [disturbance.node]
+
+
+def ends_of(links: Iterable[Link]) -> list[str]:
+    return sorted({node for link in links for node in link})
+
+
+def require_nodes(nodes: Iterable[str], known: Container[str]) -> None:
+    for node in nodes:
+        if node not in known:
+            raise LookupError(f"no node {node!r}")
 
 
 def sync_latency_s(disturbances: Iterable[Disturbance]) -> float:

@@ -36,9 +36,9 @@ from ha.world import SIGNALS, Command, ContainerSpec, Mount, Signal
 from ha.world.real import linux, pod_network
 from ha.world.real.folders import remove_tree
 from ha.world.real.lifeline import die_with_parent
+from ha.world.real.namespaces import syscalls
 
 _libc = ctypes.CDLL(None, use_errno=True)
-_CLONE_NEWNS, _CLONE_NEWUTS, _CLONE_NEWUSER, _CLONE_NEWPID = 0x20000, 0x4000000, 0x10000000, 0x20000000
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC, _MS_PRIVATE = 1, 32, 4096, 16384, 1 << 18
 _PR_SET_NO_NEW_PRIVS = 38
 _CAPABILITY_VERSION = 0x20080522
@@ -182,19 +182,19 @@ class RealContainer:
             self._prepare()
         parent, uid, gid = os.getppid(), os.getuid(), os.getgid()
         try:
-            namespaces = _CLONE_NEWNS | _CLONE_NEWUTS | _CLONE_NEWPID
+            namespaces = syscalls.MOUNT | syscalls.UTS | syscalls.PID
             stays_root = uid == self._spec.user == self._spec.group == 0  # a user namespace cannot bind low ports
             if not stays_root or _libc.unshare(namespaces) != 0:
-                _check(_libc.unshare(namespaces | _CLONE_NEWUSER), "unshare")
+                linux.checked(_libc.unshare(namespaces | syscalls.USER), "unshare")
                 die_with_parent(parent)  # a change of credentials may have reset this
-                _map_ids(f"{self._spec.user} {uid} 1", f"{self._spec.group} {gid} 1")
+                syscalls.map_user(self._spec.user, self._spec.group, outside=(uid, gid))
                 self._capabilities = _USER_NAMESPACE_CAPABILITIES
             _mount(None, Path("/"), _MS_PRIVATE | _MS_REC)
         except PermissionError as error:
             raise OSError(error.errno, f"{_ADVICE} ({error.strerror})") from error
         self._mount_root()
         name = self._spec.host_name.encode()
-        _check(_libc.sethostname(name, len(name)), "sethostname")
+        linux.checked(_libc.sethostname(name, len(name)), "sethostname")
 
         def begin() -> None:
             _mount("proc", self._root / "proc", _MS_RDONLY, "proc")
@@ -320,19 +320,10 @@ class RealCommand:
 
     async def wait(self) -> int:
         if self._process.returncode is None:
-            pidfd = linux.pidfd_open(self._process.pid)
-            try:
+            with linux.closing_fd(linux.pidfd_open(self._process.pid)) as pidfd:
                 await trio.lowlevel.wait_readable(pidfd)
-            finally:
-                os.close(pidfd)
         code = self._process.wait()
         return code if code >= 0 else 128 - code
-
-
-def _map_ids(users: str, groups: str) -> None:
-    """Set the ids that this user has in the new user namespace."""
-    for file, text in (("setgroups", "deny"), ("uid_map", users), ("gid_map", groups)):
-        Path("/proc/self", file).write_text(text)
 
 
 def _name_servers() -> bytes:
@@ -346,8 +337,8 @@ def _confine(root: Path, directory: str, capabilities: int) -> None:
     os.chroot(root)
     os.chdir(f"/{directory.lstrip('/')}")
     header, sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION), (ctypes.c_uint32 * 6)(capabilities, capabilities)
-    _check(_libc.capset(header, sets), "capset")
-    _check(_libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "prctl")
+    linux.checked(_libc.capset(header, sets), "capset")
+    linux.checked(_libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "prctl")
 
 
 def _open_source(disk: Path, source: str) -> Path:
@@ -378,10 +369,4 @@ def _create_mount_point(source: Path, target: Path) -> None:
 def _mount(source: str | None, target: Path, flags: int, kind: str | None = None, options: str | None = None) -> None:
     """Call mount(2). Raises OSError."""
     source_, kind_, options_ = (None if text is None else text.encode() for text in (source, kind, options))
-    _check(_libc.mount(source_, bytes(target), kind_, ctypes.c_ulong(flags), options_), f"mount {target}")
-
-
-def _check(result: int, call: str) -> None:
-    if result != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{call}: {os.strerror(number)}")
+    linux.checked(_libc.mount(source_, bytes(target), kind_, ctypes.c_ulong(flags), options_), f"mount {target}")

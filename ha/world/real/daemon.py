@@ -86,20 +86,15 @@ def is_alive(pid: int, started: str) -> bool:
 async def stop(pid: int, started: str, *, grace_s: float) -> bool:
     """Send SIGTERM, and SIGKILL if the process is still running after `grace_s`. Reports whether SIGTERM was enough."""
     try:
-        pidfd = linux.pidfd_open(pid)
-    except ProcessLookupError:
-        return True
-    try:
-        for number, limit_s in ((signal.SIGTERM, grace_s), (signal.SIGKILL, _KILL_S)):
-            if not is_alive(pid, started):  # if it is, the pidfd refers to it and not to another process
-                return True
-            linux.pidfd_send_signal(pidfd, number)
-            with trio.move_on_after(limit_s):
-                await trio.lowlevel.wait_readable(pidfd)
+        with linux.closing_fd(linux.pidfd_open(pid)) as pidfd:
+            for number, limit_s in ((signal.SIGTERM, grace_s), (signal.SIGKILL, _KILL_S)):
+                if not is_alive(pid, started):  # if it is, the pidfd refers to it and not to another process
+                    return True
+                linux.pidfd_send_signal(pidfd, number)
+                with trio.move_on_after(limit_s):
+                    await trio.lowlevel.wait_readable(pidfd)
     except ProcessLookupError:
         return True  # it exited meanwhile
-    finally:
-        os.close(pidfd)
     return False
 
 

@@ -36,6 +36,7 @@ import trio
 
 from ha.world import DiskError, DiskFull, File, SlowDisk, TornWrite
 from ha.world.disturbances import sync_latency_s
+from ha.world.real import linux
 from ha.world.real.folders import remove_tree
 from ha.world.real.shared_memory import Effect, SharedMemory
 from ha.world.real.zygote.protocol import ActiveDisturbance
@@ -255,18 +256,14 @@ class RealDisk:
     def __init__(self, root: Path, faults: DiskFaults | None = None) -> None:
         self._root = root
         self._replacements = 0
-        self._faults = faults or DiskFaults()
-
-    @property
-    def faults(self) -> DiskFaults:
-        return self._faults
+        self.faults = faults or DiskFaults()
 
     def open(self, path: str) -> File:
         full = self._resolve(path)
         existed = full.exists()
         if not existed:
             _make_directories(full.parent)
-        file = RealFile(full, self._faults)
+        file = RealFile(full, self.faults)
         if not existed:
             _sync_directory(full.parent)
         return file
@@ -278,7 +275,7 @@ class RealDisk:
         """Write a temporary file, sync it, rename it, and sync the directory."""
         full = self._resolve(path)
         temporary = self._temporary(full)
-        await self._faults.before_sync(grows=bool(data))
+        await self.faults.before_sync(grows=bool(data))
         if len(data) > _INLINE_BYTES:
             await trio.to_thread.run_sync(self._replace, full, temporary, data)
         else:
@@ -305,10 +302,10 @@ class RealDisk:
         try:
             while pieces:
                 begun_s = trio.current_time()
-                await self._faults.before_sync(grows=True)
+                await self.faults.before_sync(grows=True)
                 await trio.to_thread.run_sync(_append_part, fd, pieces)
                 await throttle(begun_s)
-            return RealFile(temporary, self._faults)
+            return RealFile(temporary, self.faults)
         except BaseException:
             temporary.unlink()
             raise
@@ -402,8 +399,5 @@ def _make_directories(directory: Path) -> None:
 
 
 def _sync_directory(directory: Path) -> None:
-    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
+    with linux.closing_fd(os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)) as fd:
         os.fsync(fd)
-    finally:
-        os.close(fd)

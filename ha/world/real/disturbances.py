@@ -27,7 +27,9 @@ from ha.world.disturbances import (
     affected_nodes,
     affects_disk,
     describe,
+    ends_of,
     index_in_force,
+    require_nodes,
 )
 from ha.world.real.disk import DiskFaults
 from ha.world.real.disk_corruption import FlippedBit, flip_bit, wipe_files
@@ -56,7 +58,8 @@ class Disturbances:
 
     async def impose(self, disturbance: Disturbance) -> Evidence:
         """See `ha.world.World`."""
-        nodes = self._check_nodes(affected_nodes(disturbance))
+        nodes = affected_nodes(disturbance)
+        require_nodes(nodes, self._nodes)
         evidence: dict[str, object] = {"in_force": describe(disturbance)}
         if isinstance(disturbance, BitFlip):
             await trio.lowlevel.checkpoint()
@@ -98,7 +101,7 @@ class Disturbances:
 
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         """See `ha.world.World`."""
-        self._check_nodes([node])
+        require_nodes([node], self._nodes)
         lost = await trio.to_thread.run_sync(wipe_files, self._disks / node, process)  # it can take seconds
         if not lost:
             raise NotAttestedError(f"the disk of {node} is empty")
@@ -110,17 +113,12 @@ class Disturbances:
 
     async def reset(self, links: Sequence[Link]) -> Evidence:
         """See `ha.world.World`."""
-        nodes = self._check_nodes(sorted({node for link in links for node in link}))
+        nodes = ends_of(links)
+        require_nodes(nodes, self._nodes)
         count = sum(answer.connections[0] for answer in (await self._apply(nodes, links)).processes.values())
         if not count:
             raise NotAttestedError("no connection was open over these links")
         return {"connections_reset": count}
-
-    def _check_nodes(self, nodes: list[str]) -> list[str]:
-        for node in nodes:
-            if node not in self._nodes:
-                raise LookupError(f"no node {node!r}")
-        return nodes
 
     def _clock(self, node: str) -> ClockSkew:
         return self._clocks.setdefault(node, ClockSkew(time.monotonic))

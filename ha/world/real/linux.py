@@ -1,4 +1,4 @@
-"""Features of Linux that some builds of Python do not expose.
+"""Features of Linux that some builds of Python do not expose, and helpers for system calls.
 
 Python defines a function or a constant only if the headers of its build machine do. conda-forge and uv build on old
 systems, so their Pythons lack these even on a recent kernel. Every build uses this module, so all run the same code.
@@ -9,6 +9,8 @@ from __future__ import annotations
 import ctypes
 import os
 import platform
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 TCP_NOTSENT_LOWAT = 25
@@ -47,9 +49,21 @@ def exchange(first: Path, second: Path) -> None:
         aside.rename(second)
 
 
-def _call(*arguments: int) -> int:
-    result: int = _libc.syscall(*map(ctypes.c_long, arguments))
+@contextmanager
+def closing_fd(descriptor: int) -> Iterator[int]:
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def checked(result: int, call: str = "") -> int:
+    """Return the result of a C function, or raise its OSError. `call` begins the message."""
     if result < 0:
         code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code))
+        raise OSError(code, f"{call}: {os.strerror(code)}" if call else os.strerror(code))
     return result
+
+
+def _call(*arguments: int) -> int:
+    return checked(_libc.syscall(*map(ctypes.c_long, arguments)))

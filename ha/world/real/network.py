@@ -32,7 +32,7 @@ from ha.world.real.routed_stream import RoutedStream
 from ha.world.real.routes import Routes
 from ha.world.real.socket_copy import copy_socket
 from ha.world.real.socket_owners import NodeFinder, find_socket, is_trusted_sender
-from ha.world.real.sockets import SocketListener, SocketStream
+from ha.world.real.sockets import SocketListener, SocketStream, closing_on_error
 from ha.world.real.tls import TlsClient, TlsStream, server_context, version_of
 from ha.world.real.virtual_address import Announcements, virtual_address
 from ha.world.virtual_address import VirtualStream, wait_holder
@@ -184,14 +184,10 @@ class LoopbackNetwork:
         route = None if self._routes is None else self._routes.find(address.ip)
         if route is not None:
             await route.handshake(address)
-        sock = trio.socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-        try:
+        with closing_on_error(trio.socket.socket(socket.AF_INET, socket.SOCK_STREAM)) as sock:
             sock.setsockopt(socket.IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, 1)
             await sock.bind((self._address, 0))
             await sock.connect((address.ip, self._port(address.port)))
-        except BaseException:
-            sock.close()
-            raise
         return SocketStream(sock) if route is None else RoutedStream(sock, route)
 
     async def listen(
@@ -206,17 +202,13 @@ class LoopbackNetwork:
     ) -> Listener:
         """With port 0 the kernel chooses a free one."""
         secure = None if tls is None else self._tls_server(tls, allow_anonymous=allow_anonymous)
-        sock = trio.socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-        try:
+        with closing_on_error(trio.socket.socket(socket.AF_INET, socket.SOCK_STREAM)) as sock:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if address is not None:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
             own = "" if virtual and self.is_private else self._address  # every address of the node's namespace
             await sock.bind((address or own, self._port(port)))
             sock.listen(_BACKLOG)
-        except BaseException:
-            sock.close()
-            raise
 
         def open_stream(accepted: trio.socket.SocketType, dialler: Address) -> Stream | None:
             stream = self._accept(accepted, dialler, identify=identify)

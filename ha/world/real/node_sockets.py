@@ -15,31 +15,23 @@ from pathlib import Path
 import trio
 
 from ha.world import Listener, Stream
+from ha.world.real.sockets import closing_on_error
 
 
 async def dial(directory: Path) -> Stream:
     """Connect to the process with this disk. Raises OSError."""
-    sock = trio.socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    try:
+    with closing_on_error(trio.socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)) as sock:
         await sock.connect(_name(directory))
-    except BaseException:
-        sock.close()
-        raise
-    if not _is_own(sock):
-        sock.close()
-        raise PermissionError("another user has taken the name of this process")
+        if not _is_own(sock):
+            raise PermissionError("another user has taken the name of this process")
     return trio.SocketStream(sock)
 
 
 async def listen(directory: Path) -> Listener:
     """Accept connections as the process with this disk. Raises OSError."""
-    sock = trio.socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    try:
+    with closing_on_error(trio.socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)) as sock:
         await sock.bind(_name(directory))
         sock.listen()
-    except BaseException:
-        sock.close()
-        raise
     return _OwnListener(sock)
 
 

@@ -27,7 +27,7 @@ from pathlib import Path
 import trio
 
 from ha.world import Address
-from ha.world.real import seccomp
+from ha.world.real import linux, seccomp
 from ha.world.real.network import actual_port
 
 _ADDRESS = struct.Struct(">2sH4s")
@@ -59,13 +59,11 @@ async def serve(notifications: int, pod_ip: str) -> None:
     """Translate addresses until the command and all its children have ended. Closes `notifications`."""
     poll = select.poll()
     poll.register(notifications, select.POLLIN)
-    try:
+    with linux.closing_fd(notifications):
         while not (events := dict(poll.poll(0)).get(notifications, 0)) & select.POLLHUP:
             if events & select.POLLIN and (call := seccomp.receive(notifications)):
                 seccomp.respond(notifications, call.id, _handle_call(call, pod_ip))
             await trio.lowlevel.wait_readable(notifications)
-    finally:
-        os.close(notifications)
 
 
 def _handle_call(call: seccomp.Call, pod_ip: str) -> int | None:

@@ -11,14 +11,14 @@ import os
 import resource
 import signal
 import subprocess
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import NoReturn
 
 import trio
 
-from ha.world.real.zygote.signals import children, descendants
+from ha.world.real.zygote.signals import children, descendants, signal_all
 
 OUTPUT_BYTES = 1 << 20
 
@@ -67,12 +67,12 @@ class ProcessTree:
         if child.returncode is None:
             os.kill(child.pid, signal.Signals[signal_name])
             return await self.wait(child)
-        _send(self._programs(), signal.Signals[signal_name])
+        signal_all(self._programs(), signal.Signals[signal_name])
         return await self.wait_daemon(child)
 
     async def kill_all(self) -> None:
         while pids := descendants(os.getpid()):
-            _send(pids, signal.SIGKILL)
+            signal_all(pids, signal.SIGKILL)
             await self._reaped.wait()
 
     async def capture(self, argv: Sequence[str]) -> tuple[int, bytes, bytes]:
@@ -145,9 +145,3 @@ async def _read(fd: int, output: bytearray) -> None:
     async with trio.lowlevel.FdStream(os.dup(fd)) as pipe:
         async for chunk in pipe:
             output += chunk[: OUTPUT_BYTES - len(output)]
-
-
-def _send(pids: Collection[int], number: int) -> None:
-    for pid in pids:
-        with suppress(ProcessLookupError):
-            os.kill(pid, number)

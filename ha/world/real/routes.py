@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -31,35 +32,24 @@ if TYPE_CHECKING:
     from ha.world.real.routed_stream import RoutedStream
 
 
+@dataclass(slots=True, eq=False)
 class LinkState:
     """The disturbances of one link."""
 
-    __slots__ = (
-        "_cuts",
-        "_holding",
-        "_random",
-        "_refusals",
-        "_shared",
-        "bandwidths",
-        "delays",
-        "lifts",
-        "link",
-        "losses",
-    )
-
-    def __init__(self, link: Link, shared: SharedMemory, random: Random) -> None:
-        self.link, self._shared, self._random = link, shared, random
-        self._cuts: list[int] = []
-        """Numbers of disturbances, as in `_refusals` and `_holding`."""
-        self._refusals: list[int] = []
-        self._holding: list[int] = []
-        """Those that hold back data: cuts, delays and bandwidths."""
-        self.losses: dict[int, PacketLoss] = {}
-        """By number."""
-        self.delays: list[Delay] = []
-        self.bandwidths: list[Bandwidth] = []
-        self.lifts = 0
-        """How often a delay, a bandwidth or a loss was lifted."""
+    link: Link
+    shared: SharedMemory
+    random: Random
+    _cuts: list[int] = field(default_factory=list)
+    """Numbers of disturbances, as in `_refusals` and `_holding`."""
+    _refusals: list[int] = field(default_factory=list)
+    _holding: list[int] = field(default_factory=list)
+    """Those that hold back data: cuts, delays and bandwidths."""
+    losses: dict[int, PacketLoss] = field(default_factory=dict)
+    """By number."""
+    delays: list[Delay] = field(default_factory=list)
+    bandwidths: list[Bandwidth] = field(default_factory=list)
+    lifts: int = 0
+    """How often a delay, a bandwidth or a loss was lifted."""
 
     @property
     def is_cut(self) -> bool:
@@ -86,42 +76,42 @@ class LinkState:
         self.lifts += len(delays) < len(self.delays) or any(one not in delays for one in self.delays)
         bandwidths = [disturbance for _, disturbance in own if isinstance(disturbance, Bandwidth)]
         if any(one not in bandwidths for one in self.bandwidths):
-            self._shared.free_link(self.link)
+            self.shared.free_link(self.link)
             self.lifts += 1
         self.delays, self.bandwidths, self.losses = delays, bandwidths, losses
 
     def latency_s(self) -> float:
         """Additional latency of data that is sent now."""
-        return sum(one.latency_s + one.jitter_s * self._random.random() for one in self.delays)
+        return sum(one.latency_s + one.jitter_s * self.random.random() for one in self.delays)
 
     def retransmission_s(self, *, is_handshake: bool = False) -> float:
         """How much later data that is sent now arrives, because it is lost. Counts the loss."""
-        late_s = retransmission_s(self.losses.values(), self._random, is_handshake=is_handshake)
+        late_s = retransmission_s(self.losses.values(), self.random, is_handshake=is_handshake)
         for number in self.losses if late_s else ():
-            self._shared.count(number, "packets_lost")
+            self.shared.count(number, "packets_lost")
         return late_s
 
     def count_held(self, size_bytes: int) -> None:
         for number in self._holding:
-            self._shared.count(number, "bytes_held", size_bytes)
+            self.shared.count(number, "bytes_held", size_bytes)
 
     def arrival(self, size_bytes: int) -> float:
         """When data that is sent now arrives (`trio.current_time`), unless the link is cut."""
         at = trio.current_time() + self.latency_s()
         if self.bandwidths and size_bytes:
             slowest = min(one.bytes_per_s for one in self.bandwidths)
-            at += self._shared.reserve_link(self.link, size_bytes / slowest)
+            at += self.shared.reserve_link(self.link, size_bytes / slowest)
         return at
 
     def count_held_dial(self) -> None:
         """Count a new connection, if the link is cut."""
         for number in self._cuts:
-            self._shared.count(number, "connections_held")
+            self.shared.count(number, "connections_held")
 
     def refuses(self) -> bool:
         """Report whether a new connection is refused, and count it."""
         for number in self._refusals:
-            self._shared.count(number, "connections_refused")
+            self.shared.count(number, "connections_refused")
         return bool(self._refusals)
 
 

@@ -26,6 +26,7 @@ from typing import BinaryIO
 import msgspec
 
 from ha.spec.problems import Problem, SpecError
+from ha.world.real import linux
 from ha.world.real.host_files import MANAGERS, NODE_PATHS, READ_ONLY, find_files, find_programs, is_of_node
 from ha.world.real.lifeline import die_with_parent
 from ha.world.real.namespaces import syscalls
@@ -221,11 +222,8 @@ def _names(directory: Path) -> set[str]:
 @contextmanager
 def _pinned(path: Path) -> Iterator[Path]:
     """Yield a path to this very file, even if it is a link or a later mount covers it."""
-    descriptor = os.open(path, os.O_PATH | os.O_NOFOLLOW)
-    try:
+    with linux.closing_fd(os.open(path, os.O_PATH | os.O_NOFOLLOW)) as descriptor:
         yield Path("/proc/self/fd", str(descriptor))
-    finally:
-        os.close(descriptor)
 
 
 if __name__ == "__main__":

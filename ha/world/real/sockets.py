@@ -15,8 +15,8 @@ import errno
 import os
 import select
 import socket
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from time import monotonic
 from typing import Any
 
@@ -35,6 +35,15 @@ _MAX_EVENTS = 256
 """Events that are handled before other tasks run."""
 _POLL_EVERY_S = 0.0002
 """The least time between two polls while tasks are runnable."""
+
+
+@contextmanager
+def closing_on_error(sock: trio.socket.SocketType) -> Iterator[trio.socket.SocketType]:
+    try:
+        yield sock
+    except BaseException:
+        sock.close()
+        raise
 
 
 def prepare(sock: trio.socket.SocketType) -> None:

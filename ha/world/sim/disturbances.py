@@ -28,6 +28,7 @@ from ha.world.disturbances import (
     affects_disk,
     describe,
     index_in_force,
+    require_nodes,
 )
 from ha.world.sim.disk import FlippedBit, SimDisk
 from ha.world.sim.host import EPOCH_S
@@ -57,9 +58,7 @@ class SimDisturbances:
     imposed: list[_Imposed] = field(default_factory=list)
 
     def impose(self, disturbance: Disturbance) -> Evidence:
-        for node in affected_nodes(disturbance):
-            if node not in self._addresses:
-                raise LookupError(f"no node {node!r}")
+        require_nodes(affected_nodes(disturbance), self._addresses)
         flipped = None
         effect: dict[str, object] = {}
         if isinstance(disturbance, LinkDisturbance):

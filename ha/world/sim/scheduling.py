@@ -27,7 +27,7 @@ import trio
 from trio._core import _run
 
 from ha.world.sim.clock import SimClock, StuckError, clock
-from ha.world.sim.escape import watched
+from ha.world.sim.escape import patched, watched
 from ha.world.sim.shortcuts import shortcuts
 from ha.world.sim.streams import tracked
 
@@ -75,13 +75,8 @@ def simulate(main: Callable[[], Awaitable[T]], *, seed: int, reads_per_s_max: fl
 @contextmanager
 def deterministic(seed: int) -> Iterator[None]:
     """Make the order in which trio runs tasks a function of `seed`."""
-    before = _run._ALLOW_DETERMINISTIC_SCHEDULING, _run._r  # noqa: SLF001
-    _run._ALLOW_DETERMINISTIC_SCHEDULING = True  # type: ignore[misc]  # noqa: SLF001
-    _run._r = Random(seed)  # noqa: SLF001, S311
-    try:
+    with patched([(_run, "_ALLOW_DETERMINISTIC_SCHEDULING", True), (_run, "_r", Random(seed))]):  # noqa: S311
         yield
-    finally:
-        _run._ALLOW_DETERMINISTIC_SCHEDULING, _run._r = before  # type: ignore[misc]  # noqa: SLF001
 
 
 @contextmanager

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
 from itertools import permutations
 from math import log
 from random import Random
@@ -42,33 +43,28 @@ _Direction: TypeAlias = tuple[str, str]
 """A link, by IP addresses: (from, to)."""
 
 
+@dataclass(slots=True, eq=False)
 class _Link:
     """One direction between two addresses: its disturbances, its pipes, and counters for evidence."""
 
-    __slots__ = (
-        "bandwidths", "cuts", "delays", "free_at", "held_bytes", "latency_s", "losses", "lost", "pipes", "refusals",
-        "refused", "stalled",
-    )  # fmt: skip
-
-    def __init__(self) -> None:
-        self.latency_s = _LATENCY_S
-        self.cuts = 0
-        """Number of reasons why nothing passes: cuts, and ends without power."""
-        self.refusals = 0
-        """Number of `Refuse` disturbances in force."""
-        self.delays: list[Delay] = []
-        self.bandwidths: list[Bandwidth] = []
-        self.losses: list[PacketLoss] = []
-        self.lost = 0
-        """Packets that were lost."""
-        self.free_at = 0.0
-        """When the link has sent everything that waits for its bandwidth."""
-        self.pipes: dict[Pipe, None] = {}
-        self.held_bytes = 0
-        self.stalled = 0
-        """Connections that waited until the link was no longer cut."""
-        self.refused = 0
-        """Connections that were refused."""
+    latency_s: float = _LATENCY_S
+    cuts: int = 0
+    """Number of reasons why nothing passes: cuts, and ends without power."""
+    refusals: int = 0
+    """Number of `Refuse` disturbances in force."""
+    delays: list[Delay] = field(default_factory=list)
+    bandwidths: list[Bandwidth] = field(default_factory=list)
+    losses: list[PacketLoss] = field(default_factory=list)
+    lost: int = 0
+    """Packets that were lost."""
+    free_at: float = 0.0
+    """When the link has sent everything that waits for its bandwidth."""
+    pipes: dict[Pipe, None] = field(default_factory=dict)
+    held_bytes: int = 0
+    stalled: int = 0
+    """Connections that waited until the link was no longer cut."""
+    refused: int = 0
+    """Connections that were refused."""
 
 
 class Wire:

@@ -44,6 +44,7 @@ from ha.world.clock_skew import ClockSkew
 from ha.world.disturbances import (
     DiskDisturbance,
     affects_disk,
+    require_nodes,
 )
 from ha.world.log_format import log_line
 from ha.world.sim.disk import SimDisk
@@ -230,8 +231,7 @@ class SimWorld:
     # -- processes ---------------------------------------------------------------------------------------------
 
     async def boot(self, node: str, name: str, program: str, config: bytes) -> ProcessInfo:
-        if node not in self._addresses:
-            raise LookupError(f"no node {node!r}")
+        require_nodes([node], self._addresses)
         await trio.lowlevel.checkpoint()
         return self.start_process(node, name, program, config, {})
 
@@ -414,8 +414,7 @@ class SimWorld:
 
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         await trio.lowlevel.checkpoint()
-        if node not in self._addresses:
-            raise LookupError(f"no node {node!r}")
+        require_nodes([node], self._addresses)
         lost: dict[str, int] = {}
         for (owner, name), disk in sorted(self._disks.items()):
             if owner == node and process in (None, name):

@@ -16,7 +16,7 @@ import trio
 
 from ha.world import CLIENTS, Address, Credentials, Listener
 from ha.world.real.network import LoopbackNetwork
-from ha.world.real.sockets import SocketStream
+from ha.world.real.sockets import SocketStream, closing_on_error
 from ha.world.real.virtual_address import add_to_device, remove_from_device
 from ha.world.real.zygote.client import ZygoteClient
 from ha.world.real.zygote.protocol import OBSERVERS, OpenSockets
@@ -123,9 +123,6 @@ class ClientNetwork(LoopbackNetwork):
 
 async def connect(sock: trio.socket.SocketType, address: Address) -> trio.socket.SocketType:
     """Connect a socket, or close it and raise OSError."""
-    try:
+    with closing_on_error(sock):
         await sock.connect(address)
-    except BaseException:
-        sock.close()
-        raise
     return sock

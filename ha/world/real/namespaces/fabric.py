@@ -29,6 +29,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from ha.world import Link
+from ha.world.disturbances import require_nodes
 from ha.world.real.namespaces import connections, syscalls
 from ha.world.real.namespaces.netlink import LOOPBACK, Netlink, veth_peer
 from ha.world.real.namespaces.refusals import step
@@ -216,8 +217,7 @@ class Fabric:
                             raise
 
     def _find(self, node: str) -> _Node:
-        if node not in self._nodes:
-            raise LookupError(f"no node {node!r}")
+        require_nodes([node], self._nodes)
         return self._nodes[node]
 
     def _find_on(self, node: str) -> _Node:

@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 import trio
 
 from ha.world import Disturbance, Evidence, Link, NotAttestedError
-from ha.world.disturbances import LinkDisturbance, describe, index_in_force
+from ha.world.disturbances import LinkDisturbance, describe, ends_of, index_in_force, require_nodes
 from ha.world.real.zygote import protocol
 from ha.world.real.zygote.client import ZygoteClient
 
@@ -29,7 +29,7 @@ class LinkDisturbances:
         """One request may end the disturbances of several callers."""
 
     async def impose(self, disturbance: LinkDisturbance) -> Evidence:
-        self._check_nodes(disturbance.links)
+        require_nodes(ends_of(disturbance.links), self._nodes)
         self._last_number += 1
         self._active[self._last_number] = disturbance
         await self._apply()
@@ -42,16 +42,11 @@ class LinkDisturbances:
         return {"lifted": describe(disturbance), **attest(self._lifted.pop(number, protocol.Frames([], 0)))}
 
     async def reset(self, links: Sequence[Link]) -> Evidence:
-        self._check_nodes(links)
+        require_nodes(ends_of(links), self._nodes)
         count = await self._count(links, reset=True)
         if not count:
             raise NotAttestedError("no connection was open over these links")
         return {"connections_reset": count}
-
-    def _check_nodes(self, links: Sequence[Link]) -> None:
-        for node in sorted({node for link in links for node in link}):
-            if node not in self._nodes:
-                raise LookupError(f"no node {node!r}")
 
     async def _apply(self) -> None:
         async with self._lock:

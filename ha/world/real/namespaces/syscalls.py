@@ -189,6 +189,4 @@ def _prctl(*arguments: int) -> None:
 
 
 def _call(name: str, *arguments: object) -> None:
-    if getattr(_libc, name)(*arguments) != 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code))
+    linux.checked(getattr(_libc, name)(*arguments))

@@ -186,30 +186,25 @@ class ZygoteClient:
     ) -> ProcessInfo:
         """See `ha.world.Processes.start`."""
         request = protocol.Start(0, node, name, program, config, labels, address, boot)
-        reply = await self._request(request)
-        assert isinstance(reply, protocol.Started), reply
+        reply = await self._request(request, protocol.Started)
         return reply.process
 
     async def list(self, node: str) -> list[ProcessInfo]:
         """All processes of a node, sorted by name."""
-        reply = await self._request(protocol.List(0, node))
-        assert isinstance(reply, protocol.Listed), reply
+        reply = await self._request(protocol.List(0, node), protocol.Listed)
         return reply.processes
 
     async def request_network(self, request: protocol.NetworkRequest) -> protocol.NetworkReply:
-        reply = await self._request(request)
-        assert isinstance(reply, protocol.NetworkReply), reply
-        return reply
+        return await self._request(request, protocol.NetworkReply)
 
     async def signal(self, node: str, name: str | None, signal: Signal, *, observe: bool) -> dict[str, object]:
         """Send a signal. With `observe`, wait for its effect and return the evidence."""
-        reply = await self._request(protocol.SendSignal(0, node, name, signal, observe))
-        assert isinstance(reply, protocol.SignalSent), reply
+        reply = await self._request(protocol.SendSignal(0, node, name, signal, observe), protocol.SignalSent)
         return reply.evidence
 
     async def set_holds(self, node: str, holds: Holds) -> None:
         """See `ha.world.World.set_holds`."""
-        await self._request(protocol.SetHolds(0, node, holds))
+        await self._request(protocol.SetHolds(0, node, holds), protocol.HoldsSet)
 
     async def set_disturbances(
         self,
@@ -221,14 +216,12 @@ class ZygoteClient:
     ) -> protocol.AllDisturbancesSet:
         """Replace the disturbances in force, and wait until all running processes of these nodes apply them."""
         request = protocol.SetDisturbances(0, list(nodes), list(active), dict(clocks), list(reset), lifted)
-        reply = await self._request(request)
-        assert isinstance(reply, protocol.AllDisturbancesSet), reply
-        return reply
+        return await self._request(request, protocol.AllDisturbancesSet)
 
     async def close(self) -> None:
         """Make the zygote kill all processes and exit. Exit streams then end normally. Raises WorldLostError."""
         self._closing = True
-        await self._request(protocol.Close(0))
+        await self._request(protocol.Close(0), protocol.Closing)
 
     def exits(self, convert: Callable[[protocol.Exited], T]) -> ExitStream[T]:
         """Every exit from now on."""
@@ -242,7 +235,7 @@ class ZygoteClient:
         self._end(None)
         await trio.aclose_forcefully(self._stream)
 
-    async def _request(self, request: protocol.Request) -> protocol.Reply:
+    async def _request(self, request: protocol.Request, reply_type: type[T]) -> T:
         """Send a request under a new id and wait for the reply."""
         if self._ended:
             await trio.lowlevel.checkpoint()
@@ -259,6 +252,7 @@ class ZygoteClient:
             raise WorldLostError(self.lost or "the world is closed")
         if isinstance(pending.reply, protocol.Failed):
             raise _to_exception(pending.reply)
+        assert isinstance(pending.reply, reply_type), pending.reply
         return pending.reply
 
 

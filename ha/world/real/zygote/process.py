@@ -117,18 +117,10 @@ class ZygoteProcess:
             raise LeftoverError(f"still alive after SIGKILL: {self._leftovers()}")
 
     async def _kill(self, pid: int) -> None:
-        try:
-            pidfd = linux.pidfd_open(pid)
-        except ProcessLookupError:
-            return
-        try:
+        with suppress(ProcessLookupError), linux.closing_fd(linux.pidfd_open(pid)) as pidfd:
             if pid in self._leftovers():  # it still is, so the pidfd refers to this process
                 linux.pidfd_send_signal(pidfd, signal.SIGKILL)
                 await trio.lowlevel.wait_readable(pidfd)
-        except ProcessLookupError:
-            return
-        finally:
-            os.close(pidfd)
 
     def _leftovers(self) -> list[int]:
         return [int(entry.name) for entry in Path("/proc").iterdir() if entry.name.isdecimal() and self._is_ours(entry)]

@@ -45,7 +45,7 @@ from ha.world.real.zygote.child import ChildSpec, run_child
 from ha.world.real.zygote.connection import Connection
 from ha.world.real.zygote.process_table import Node, ProcessTable
 from ha.world.real.zygote.programs import import_module, load_program
-from ha.world.real.zygote.signals import PendingSignal, children, descendants
+from ha.world.real.zygote.signals import PendingSignal, children, descendants, signal_all
 from ha.world.real.zygote.throttles import Throttles
 
 _STDERR = 2
@@ -299,12 +299,9 @@ class Zygote:
         below = [] if name == "terminate" else [pid for info in targets.values() for pid in descendants(info.pid)]
         # Kill the parents first, or one could exit because its child has died.
         parents = [info.pid for info in targets.values()] if name == "kill" else []
-        for pid in below if name == "kill" else ():  # or one could clean up because its parent has died
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGSTOP)
-        for pid in (*parents, *below):
-            with suppress(ProcessLookupError):
-                os.kill(pid, number)
+        if name == "kill":
+            signal_all(below, signal.SIGSTOP)  # or one could clean up because its parent has died
+        signal_all([*parents, *below], number)
         if is_whole_node:
             assert node.group is not None, node
             os.killpg(node.group, number)

@@ -8,6 +8,8 @@ The evidence covers the descendants of a process, too. No SIGCHLD reports that t
 
 from __future__ import annotations
 
+import os
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -73,6 +75,13 @@ class PendingSignal:
         if self.exited and effect != "exited":
             evidence["exited"] = self.exited
         return protocol.SignalSent(self.id, evidence)
+
+
+def signal_all(pids: Iterable[int], number: int) -> None:
+    """Signal the processes that still exist."""
+    for pid in pids:
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
 def descendants(pid: int) -> list[int]:

@@ -18,7 +18,7 @@ from ha.world.cpu_quota import PERIOD_S, CpuQuota
 from ha.world.real.resource_usage import cpu_time_s
 from ha.world.real.shared_memory import SharedMemory
 from ha.world.real.zygote.protocol import ActiveDisturbance
-from ha.world.real.zygote.signals import descendants
+from ha.world.real.zygote.signals import descendants, signal_all
 
 _POLL_MIN_S = 0.001
 _CPUS = os.cpu_count() or 1
@@ -60,7 +60,7 @@ class Throttles:
         lifted = [limit for number, limit in before.items() if number not in self._limits]
         resumed = self._stopped & {pid for limit in lifted for pid in self._pids(limit)}
         self._stopped -= resumed
-        _send(resumed, signal.SIGCONT)
+        signal_all(resumed, signal.SIGCONT)
 
     def enforce(self) -> float | None:
         """Stop and continue processes. Returns the seconds until the next call is due, or None."""
@@ -76,16 +76,10 @@ class Throttles:
                 exhausted.update(pids)
                 self._shared.count(number, "stalls", int(was_running))
             waits_s.append(limit.runs_at - now_s or min(limit.quota.left_s / _CPUS, PERIOD_S))
-        _send(exhausted, signal.SIGSTOP)  # again each time: the end of a pause continues them
-        _send((self._stopped & covered) - exhausted, signal.SIGCONT)
+        signal_all(exhausted, signal.SIGSTOP)  # again each time: the end of a pause continues them
+        signal_all((self._stopped & covered) - exhausted, signal.SIGCONT)
         self._stopped = exhausted
         return max(min(waits_s), _POLL_MIN_S) if waits_s else None
 
     def _pids(self, limit: _Limit) -> list[int]:
         return [pid for first in self._unpaused(limit.throttle) for pid in (first, *descendants(first))]
-
-
-def _send(pids: Collection[int], number: signal.Signals) -> None:
-    for pid in pids:
-        with suppress(ProcessLookupError):
-            os.kill(pid, number)
