@@ -121,7 +121,7 @@ class StreamedResponse:
                 raise StopAsyncIteration
             await connection.receive()
         pieces, reader.body = reader.body, []
-        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+        return b"".join(pieces)
 
     async def read(self) -> bytes:
         """Return the rest of the body."""
@@ -163,10 +163,7 @@ class Client:
         connection = await self._send_request(method, data, deadline, whole=True)
         reader = connection.reader
         response = Response(
-            reader.status,
-            reader.body[0] if len(reader.body) == 1 else b"".join(reader.body),
-            reader.headers.get("content-type", ""),
-            reader.headers,
+            reader.status, b"".join(reader.body), reader.headers.get("content-type", ""), reader.headers
         )
         await self._release(connection)
         return response

@@ -242,7 +242,7 @@ class RequestReader:
             parser.get_method().decode("latin-1"),
             self._url.decode("latin-1"),
             self._headers,
-            (body[0] if len(body) == 1 else b"".join(body)) if body else b"",
+            b"".join(body),
             self._peer,
             self.identity,
         )

@@ -26,6 +26,7 @@ from __future__ import annotations
 import logging
 import traceback
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from math import inf
 from typing import NoReturn
 
@@ -101,45 +102,25 @@ def _log_to_logging(message: str, **fields: object) -> None:
     logging.getLogger("ha.http").error("%s %s", message, fields)
 
 
+@dataclass(slots=True, eq=False)
 class _Service:
     """State that the connections of one server share."""
 
-    __slots__ = (
-        "_wall_clock",
-        "blocked",
-        "connected",
-        "connections",
-        "handler",
-        "http2",
-        "is_closing",
-        "limits",
-        "log",
-        "some_blocked",
-    )
-
-    def __init__(
-        self,
-        handler: Handler,
-        limits: Limits,
-        log: Log,
-        wall_clock: Callable[[], float] | None,
-        http2: Takeover | None,
-    ) -> None:
-        self.handler = handler
-        self.http2 = http2
-        self.is_closing = False
-        self.limits = limits
-        self.log = log
-        self.connections: dict[_Connection, None] = {}
-        self.connected = trio.lowlevel.ParkingLot()
-        self.blocked: dict[_Connection, int] = {}
-        """Connections whose handler is blocked, with their number of blocked handlers so far."""
-        self.some_blocked = trio.lowlevel.ParkingLot()
-        self._wall_clock = wall_clock
+    handler: Handler
+    limits: Limits
+    log: Log
+    wall_clock: Callable[[], float] | None
+    http2: Takeover | None
+    is_closing: bool = False
+    connections: dict[_Connection, None] = field(default_factory=dict)
+    connected: trio.lowlevel.ParkingLot = field(default_factory=trio.lowlevel.ParkingLot)
+    blocked: dict[_Connection, int] = field(default_factory=dict)
+    """Connections whose handler is blocked, with their number of blocked handlers so far."""
+    some_blocked: trio.lowlevel.ParkingLot = field(default_factory=trio.lowlevel.ParkingLot)
 
     def date(self) -> bytes:
         """Return the Date header line, or nothing without a clock."""
-        return b"" if self._wall_clock is None else encode_date(int(self._wall_clock()))
+        return b"" if self.wall_clock is None else encode_date(int(self.wall_clock()))
 
 
 async def _expire_connections(service: _Service) -> NoReturn:
@@ -194,53 +175,37 @@ async def _serve_one(stream: Stream, service: _Service) -> None:
         await trio.aclose_forcefully(stream)
 
 
+@dataclass(slots=True, eq=False)
 class _Connection:
     """One connection. `run` responds; `_read_ahead` reads while a handler is blocked."""
 
-    __slots__ = (
-        "_awaiting_request",
-        "_blocked",
-        "_blocks_total",
-        "_disconnected",
-        "_expired",
-        "_message_deadline",
-        "_nursery",
-        "_queue_space",
-        "_reader",
-        "_reading_ahead",
-        "_request_ready",
-        "_service",
-        "_stream",
-        "_writing",
-        "deadline",
-        "http2_data",
-        "takeover",
-    )
+    _stream: Stream
+    _service: _Service
+    _reader: RequestReader = field(init=False)
+    deadline: float = inf
+    http2_data: bytes | None = field(init=False)
+    """The first bytes of a client as long as they may begin HTTP/2, else None."""
+    takeover: Takeover | None = None
+    """What continues on this connection after `run`."""
+    _message_deadline: float = inf
+    _nursery: trio.Nursery = field(init=False, repr=False)
+    _request_ready: trio.lowlevel.ParkingLot = field(default_factory=trio.lowlevel.ParkingLot)
+    """`run` waits here until the read-ahead task has a request."""
+    _queue_space: trio.lowlevel.ParkingLot = field(default_factory=trio.lowlevel.ParkingLot)
+    """The read-ahead task waits here for space in the queue of requests."""
+    _reading_ahead: bool = False
+    """Whether the read-ahead task runs, so that no other task may receive."""
+    _blocked: bool = False
+    """Whether a handler was blocked for `_PATIENCE_S` since the read-ahead task last delivered a request."""
+    _blocks_total: int = 0
+    _awaiting_request: bool = False
+    _writing: bool = False
+    _disconnected: bool = False
+    _expired: bool = False
 
-    def __init__(self, stream: Stream, service: _Service) -> None:
-        self._stream = stream
-        self._service = service
-        self._reader = RequestReader(service.limits, peer_of(stream))
-        self.deadline = inf
-        self.http2_data = None if service.http2 is None else b""
-        """The first bytes of a client as long as they may begin HTTP/2, else None."""
-        self.takeover: Takeover | None = None
-        """What continues on this connection after `run`."""
-        self._message_deadline = inf
-        self._nursery: trio.Nursery
-        self._request_ready = trio.lowlevel.ParkingLot()
-        """`run` waits here until the read-ahead task has a request."""
-        self._queue_space = trio.lowlevel.ParkingLot()
-        """The read-ahead task waits here for space in the queue of requests."""
-        self._reading_ahead = False
-        """Whether the read-ahead task runs, so that no other task may receive."""
-        self._blocked = False
-        """Whether a handler was blocked for `_PATIENCE_S` since the read-ahead task last delivered a request."""
-        self._blocks_total = 0
-        self._awaiting_request = False
-        self._writing = False
-        self._disconnected = False
-        self._expired = False
+    def __post_init__(self) -> None:
+        self._reader = RequestReader(self._service.limits, peer_of(self._stream))
+        self.http2_data = None if self._service.http2 is None else b""
 
     async def run(self) -> None:
         """Respond until either side closes the connection."""

@@ -42,7 +42,6 @@ DICTIONARY = b"".join(len(word).to_bytes(4, "big") + word.encode() for word in _
 _VERSION = 0x8003
 _SYN_STREAM, _SYN_REPLY, _RST_STREAM, _PING, _GOAWAY = 1, 2, 3, 6, 7
 _FIN = 1
-_MAX_FRAME_BYTES = 1 << 24
 _MAX_HEADER_BYTES = 64 * 1024
 _QUEUED = 16
 """Pieces of data that a stream holds until they are read."""
