@@ -28,10 +28,9 @@ from itertools import accumulate, pairwise
 from math import inf
 from statistics import median
 
-from ha.check.summary import due_s, ended_s, is_failed, split_by_group
+from ha.check.summary import due_s, ended_s, is_consistent, is_failed, split_by_group
 from ha.history import Operation
 from ha.history.result import Unavailability, Window
-from ha.history.store import Range
 
 CEILING_S = 1.0
 """Longer waits always are outages."""
@@ -71,13 +70,8 @@ def floor_s(group: str) -> float:
 
 def requests_by_group(operations: Iterable[Operation], start_s: float, end_s: float) -> dict[str, list[Operation]]:
     """Return the operations that show availability in an interval, in the order in which they were due."""
-    within = (o for o in operations if o.invoked_s < end_s and ended_s(o) > start_s and not _is_serializable(o))
+    within = (o for o in operations if o.invoked_s < end_s and ended_s(o) > start_s and is_consistent(o))
     return {group: requests for group, requests in split_by_group(sorted(within, key=due_s)).items() if requests}
-
-
-def _is_serializable(operation: Operation) -> bool:
-    request = operation.store and operation.store.request
-    return isinstance(request, Range) and request.serializable
 
 
 def _measure(

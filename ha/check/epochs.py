@@ -32,7 +32,7 @@ from typing import TypeAlias
 from msgspec.structs import replace
 
 from ha.check.store_facts import Facts, answer_of, is_effective, request_of, shows_current_state
-from ha.check.summary import ended_s
+from ha.check.summary import ended_s, is_consistent
 from ha.history import AVAILABILITY_ONLY, Event, Operation, Rollback
 from ha.history.store import Delete, Put, Range, Txn, TxnOp
 
@@ -74,7 +74,7 @@ class Epoch:
     @cached_property
     def serves_s(self) -> float:
         """When its store first served a consistent request."""
-        return min((ended_s(one) for one in self.own if one.outcome == "ok" and _is_consistent(one)), default=inf)
+        return min((ended_s(one) for one in self.own if one.outcome == "ok" and is_consistent(one)), default=inf)
 
     @cached_property
     def _revisions(self) -> _Revisions:
@@ -126,7 +126,7 @@ def split(operations: Sequence[Operation], rollbacks: Sequence[Rollback]) -> lis
         abandoned = frozenset(value for value, (by, revision) in origins.items() if revision > kept.get(by, 0))
         epoch = Epoch(start, end, kept, own, unplaced, abandoned)
         # A member that was not restored may still serve the old history: see `ha.check.kubernetes.abandoned`.
-        epoch.own = [one for one in own if _is_consistent(one) or not epoch.shows_abandoned(one)]
+        epoch.own = [one for one in own if is_consistent(one) or not epoch.shows_abandoned(one)]
         inherited = (_inherit(one, limit) for by, limit in kept.items() for one in epochs[by].own)
         pending = [one for one in unknown if end is None or one.invoked_s <= end.until_s]
         epoch.operations = [
@@ -236,9 +236,9 @@ class _Boundary:
         """Return whether it placed an operation."""
         count = len(self._old) + len(self._new)
         for side in (self._old, self._new):
-            witnesses = (one for one in self._both if id(one) in side and _is_consistent(one))
+            witnesses = (one for one in self._both if id(one) in side and is_consistent(one))
             seen = {one for witness in witnesses for one in _versions(witness) if one[1] is not None}
-            for operation in filter(_is_consistent, self._open(self._both)):
+            for operation in filter(is_consistent, self._open(self._both)):
                 if any(one in seen and one[2] > self._rollback.kept_revision for one in _versions(operation)):
                     side.add(id(operation))
         return len(self._old) + len(self._new) > count
@@ -246,7 +246,7 @@ class _Boundary:
     def _place_by_time(self) -> bool:
         """Return whether it placed an operation."""
         count = len(self._old) + len(self._new)
-        served = [one for one in self._both if one.outcome == "ok" and _is_consistent(one)]
+        served = [one for one in self._both if one.outcome == "ok" and is_consistent(one)]
         old_s = max((one.invoked_s for one in served if id(one) in self._old), default=-inf)
         new_s = min((ended_s(one) for one in served if id(one) in self._new), default=inf)
         for operation in self._open(self._operations):
@@ -298,12 +298,6 @@ def _values_to_write(operation: Operation) -> list[str | None]:
     request = request_of(operation)
     ops: list[TxnOp] = [*request.success, *request.failure] if isinstance(request, Txn) else []
     return [op.value for op in (request, *ops) if isinstance(op, Put)]
-
-
-def _is_consistent(operation: Operation) -> bool:
-    """Report whether only a store with a quorum can answer."""
-    request = operation.store and operation.store.request
-    return not (isinstance(request, Range) and request.serializable)
 
 
 def _has_current_revision(operation: Operation) -> bool:

@@ -166,11 +166,7 @@ class _Injection(NamedTuple):
 
     def later(self) -> Iterator[FaultEvent]:
         """Yield the injections that follow this one."""
-        return (one for one in self.injections if one.attested and one.at_s > self.fault.at_s + self.fault.took_s)
-
-
-class _NotReachedError(Exception):
-    """The phase applies, but did not end."""
+        return (one for one in self.injections if one.attested and one.at_s > self.in_effect_s)
 
 
 def _recover(injection: _Injection) -> Recovery:
@@ -180,10 +176,7 @@ def _recover(injection: _Injection) -> Recovery:
         component, find_end = _PHASES[phase]
         if phase == "raft_election" and (leader := _hit_leader(injection)) is not None:
             component, find_end = leader.role, _new_claim
-        try:
-            end_s = find_end(injection, component)
-        except _NotReachedError:
-            end_s = inf
+        end_s = find_end(injection, component)  # inf: the phase applies, but did not end
         if end_s is None:
             continue
         watched_s, obstacle = _watched_until(injection, phase, component, end_s)
@@ -289,7 +282,7 @@ def _needed_until_s(injection: _Injection, phase: str) -> float:
     ]
     restarted_s = [one.at_s for one in own if isinstance(one, ProcessRestart)]
     return max(
-        restarted_s or [one.at_s for one in own], default=fault.at_s + fault.took_s if fault.fault in INSTANT else inf
+        restarted_s or [one.at_s for one in own], default=injection.in_effect_s if fault.fault in INSTANT else inf
     )
 
 
@@ -347,7 +340,7 @@ def _last_of(names: set[str], seen: Iterator[tuple[float, str]]) -> float | None
         names.discard(name)
         if not names:
             return at_s
-    raise _NotReachedError
+    return inf
 
 
 def _raft_election(injection: _Injection, component: str) -> float | None:
@@ -362,7 +355,7 @@ def _raft_election(injection: _Injection, component: str) -> float | None:
             term = 0  # a restored cluster counts its terms from the beginning
         if isinstance(event, MemberSample) and event.reachable and event.leader and (event.term or 0) > term:
             return event.at_s
-    raise _NotReachedError
+    return inf
 
 
 def _hit_leader(injection: _Injection) -> LeaderClaim | None:
@@ -378,7 +371,7 @@ def _new_claim(injection: _Injection, role: str) -> float:
     for claim in (event for event in injection.after() if isinstance(event, LeaderClaim)):
         if claim.leads and claim.role == role and (has_restarted or claim.node not in hit):
             return claim.at_s
-    raise _NotReachedError
+    return inf
 
 
 def _outages(writes: Sequence[Operation]) -> Sequence[Window]:
@@ -436,9 +429,7 @@ def _first_write(injection: _Injection) -> float | None:
         and write.completed_s is not None
         and (write.invoked_s >= injected_s if outage_end_s is None else write.completed_s >= outage_end_s)
     ]
-    if not successes_s:
-        raise _NotReachedError
-    return min(successes_s)
+    return min(successes_s, default=inf)
 
 
 def _takeover(injection: _Injection, component: str) -> float | None:
@@ -448,7 +439,7 @@ def _takeover(injection: _Injection, component: str) -> float | None:
     for event in injection.after():
         if isinstance(event, LeaseChange) and event.name == component and event.holder not in ("", holder):
             return event.at_s
-    raise _NotReachedError
+    return inf
 
 
 def _pods_running_elsewhere(injection: _Injection, component: str) -> float | None:
@@ -464,7 +455,7 @@ def _pods_running_elsewhere(injection: _Injection, component: str) -> float | No
         _update(pods, event)
         if isinstance(event, PodChange) and all(_elsewhere(pods, hit)[owner] >= needed[owner] for owner in lost):
             return event.at_s
-    raise _NotReachedError
+    return inf
 
 
 def _update(pods: dict[str, PodChange], event: Event) -> None:

@@ -24,9 +24,9 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
-from math import inf
 
 from ha.check.store_facts import Change, Facts, Observation, PossibleChange, answer_of, is_effective, request_of
+from ha.check.summary import ended_s, is_consistent
 from ha.check.violation import Violation
 from ha.history import Operation
 from ha.history.store import Compact, Compare, Delete, Put, Range, Txn, Version
@@ -57,7 +57,7 @@ def _check_real_time(facts: Facts) -> None:
         floor = facts.floors.at(operation.invoked_s)
         if isinstance(request, Range) and request.revision > answer.revision:
             facts.report("a revision was read that does not exist yet", operation)
-        if isinstance(request, Range) and request.serializable:
+        if not is_consistent(operation):
             continue
         if answer.revision < floor:
             facts.report(f"the store went back from revision {floor} to {answer.revision}", operation)
@@ -80,7 +80,7 @@ def _check_compactions(facts: Facts, *, is_only_client: bool) -> None:
         request = request_of(operation)
         if isinstance(request, Range | Compact) and request.revision:
             _check_refusal(facts, operation, request, compactions, is_only_client=is_only_client)
-            if operation.outcome == "ok" and not (isinstance(request, Range) and request.serializable):
+            if operation.outcome == "ok" and is_consistent(operation):
                 _check_not_compacted(facts, operation, request, list(acknowledged.values()))
 
 
@@ -106,16 +106,15 @@ def _check_refusal(
     """Report the refusal of a revision that existed, unless a compaction may have removed it by then."""
     refusal = operation.store and operation.store.refusal
     if refusal == "compacted" and is_only_client:
-        end_s = inf if operation.completed_s is None else operation.completed_s
         if not any(
             _compacted_revision(other) >= _forbidden_from(request)
-            and other.invoked_s <= end_s
+            and other.invoked_s <= ended_s(operation)
             and other is not operation
             for other in compactions
         ):
             reason = f"revision {request.revision} was refused as compacted, but no client compacted it"
             facts.report(reason, operation)
-    elif refusal == "future" and not (isinstance(request, Range) and request.serializable):
+    elif refusal == "future" and is_consistent(operation):
         floor = facts.floors.at(operation.invoked_s)
         if floor >= request.revision:
             reason = f"revision {request.revision} was refused as a future one, but {floor} existed"
@@ -126,8 +125,7 @@ def _check_not_compacted(
     facts: Facts, operation: Operation, request: Range | Compact, compactions: Sequence[Operation]
 ) -> None:
     for other in compactions:
-        complete = other.completed_s is not None and other.completed_s < operation.invoked_s
-        if complete and _compacted_revision(other) >= _forbidden_from(request):
+        if ended_s(other) < operation.invoked_s and _compacted_revision(other) >= _forbidden_from(request):
             reason = f"revision {request.revision} was served although it had been compacted"
             facts.report(reason, operation, other)
             return

@@ -9,6 +9,7 @@ from typing import get_args
 from ha.history import Operation
 from ha.history.lists import ReadList
 from ha.history.result import OperationCounts, WatchCounts
+from ha.history.store import Range
 from ha.history.watch import WatchBegun, WatchEnded, WatchMessage, WatchRecord
 from ha.spec import OperationGroup
 
@@ -46,6 +47,12 @@ def is_failed(operation: Operation) -> bool:
     if operation.error is None:
         return operation.type != "cas"
     return operation.type == "service" or not operation.error.startswith(("404", "409", "422", CONFLICT))
+
+
+def is_consistent(operation: Operation) -> bool:
+    """Report whether only a store with a quorum can answer."""
+    request = operation.store and operation.store.request
+    return not (isinstance(request, Range) and request.serializable)
 
 
 def split_by_group(operations: Iterable[Operation]) -> dict[str, list[Operation]]:

@@ -11,6 +11,7 @@ attempt is a check, so the total effort is limited. The smallest history so far 
 from __future__ import annotations
 
 import dataclasses
+from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import attrgetter
@@ -78,14 +79,8 @@ class _Attempts(Generic[T]):
 
 def _shortest_prefix(operations: Sequence[T], relaxation: R, is_violation: Callable[[list[T]], bool]) -> list[T]:
     ends = sorted(end for end in map(relaxation.end, operations) if end is not None)
-    low, high = 0, len(ends) - 1
-    while low < high:
-        middle = (low + high) // 2
-        if is_violation(relaxation.prefix(operations, ends[middle])):
-            high = middle
-        else:
-            low = middle + 1
-    return relaxation.prefix(operations, ends[low])
+    first = bisect_left(ends, True, hi=len(ends) - 1, key=lambda end: is_violation(relaxation.prefix(operations, end)))
+    return relaxation.prefix(operations, ends[first])
 
 
 def _drop_chunks(operations: list[T], relaxation: R, attempts: _Attempts[T]) -> tuple[list[T], R]:
