@@ -16,7 +16,7 @@ from random import Random  # noqa: TID251  (seeded, of a benchmark)
 import msgspec
 
 from ha.history import Operation, OperationType, Outcome
-from ha.history.calls import Call
+from ha.history.calls import Call, as_call
 from ha.history.columns import Columns, Rows
 
 SHAPE = "20 clients, 100 keys of skewed popularity, 50% reads, 35% writes, 15% compare-and-sets, 1% of unknown outcome"
@@ -145,13 +145,4 @@ def as_calls(count: int, seed: int) -> list[Call]:
 
 def _call(operation: Operation, expected: str | None) -> Call:
     assert operation.type in ("read", "write", "cas"), "no other type is generated"
-    return Call(
-        client=str(operation.client),
-        key=operation.key,
-        type=operation.type,
-        value=operation.value,
-        expected=expected,
-        start=operation.invoked_s,
-        end=operation.completed_s,
-        outcome=operation.outcome,
-    )
+    return msgspec.structs.replace(as_call(operation, operation.type, expected), client=str(operation.client))

@@ -46,11 +46,16 @@ def to_call(operation: Operation) -> Call | None:
     """The operation without its revision, or None if it failed or requires a revision."""
     if operation.outcome == "fail" or operation.type not in _CALL_TYPES:
         return None
+    return as_call(operation, _CALL_TYPES[operation.type])
+
+
+def as_call(operation: Operation, type_: CallType, expected: str | None = None) -> Call:
     return Call(
         client=client_name(operation),
         key=operation.key,
-        type=_CALL_TYPES[operation.type],
+        type=type_,
         value=operation.value,
+        expected=expected,
         start=operation.invoked_s,
         end=operation.completed_s,
         outcome=operation.outcome,

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ha.history import Operation
-from ha.history.calls import NAMED, Call, client_name
+from ha.history.calls import NAMED, Call, as_call
 from ha.history.formats.format import LineError, ReadProgress, ignored_fields
 from ha.history.formats.json_objects import JsonObjects
 from ha.history.formats.texts import Texts, render
@@ -113,17 +113,7 @@ class _Converter:
             return msgspec.structs.replace(operation, transaction=steps), None
         if not by_value:
             return operation, None
-        call = Call(
-            client=client_name(operation),
-            key=operation.key,
-            type="cas",
-            value=operation.value,
-            expected=expected,
-            start=operation.invoked_s,
-            end=operation.completed_s,
-            outcome=operation.outcome,
-        )
-        return msgspec.structs.replace(operation, type="write"), call
+        return msgspec.structs.replace(operation, type="write"), as_call(operation, "cas", expected)
 
     def _check_extra(self, extra: set[str], known: dict[str, Any]) -> None:
         has_value = known.get("type") != "delete" and known.get("outcome") != "fail"
