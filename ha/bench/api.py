@@ -122,12 +122,9 @@ async def _measure(up: RunningCluster, spec: Api, session: Session[_Rates]) -> N
             session.record(i, case, rates)
 
 
-def _run(spec: Api, session: Session[_Rates]) -> None:
-    async def main() -> None:
-        async with running_cluster(spec.shape, session.directory / "cluster") as up:
-            await _measure(up, spec, session)
-
-    run_steps(main)
+async def _run(spec: Api, session: Session[_Rates]) -> None:
+    async with running_cluster(spec.shape, session.directory / "cluster") as up:
+        await _measure(up, spec, session)
 
 
 def _summarize(spec: Api, session: Session[_Rates]) -> Measured:
@@ -141,6 +138,6 @@ MEASURE = Measure(
     reference="health checks of the same API server",
     figures=_Rates,
     cases=lambda _spec: _CASES,
-    run=_run,
+    run=lambda spec, session: run_steps(_run, spec, session),
     summarize=_summarize,
 )

@@ -64,19 +64,16 @@ def _run(spec: Scale, session: Session[_Sides]) -> None:
         found: _Sides = {}
         for side in rotated(list(topologies), i):
             directory = session.directory / f"{i + 1}-{cases[title].nodes}" / side.replace(" ", "-")
-            found[side] = figures = _measure(cases[title], topologies[side], directory)
+            found[side] = figures = run_steps(_measure, cases[title], topologies[side], directory)
             session.listener.note(
                 f"{side}: Pods run after {figures.pods_ready_s:.1f} s, API p99 {figures.api_p99_s * 1000:.0f} ms"
             )
         session.record(i, title, found)
 
 
-def _measure(case: ScaleCase, topology: Topology, directory: Path) -> _Figures:
-    async def main() -> _Figures:
-        async with running_cluster(topology, directory) as up:
-            return await measure_start(up, case)
-
-    return run_steps(main)
+async def _measure(case: ScaleCase, topology: Topology, directory: Path) -> _Figures:
+    async with running_cluster(topology, directory) as up:
+        return await measure_start(up, case)
 
 
 async def measure_start(up: RunningCluster, case: ScaleCase) -> _Figures:
