@@ -10,7 +10,7 @@ from math import inf
 import msgspec
 from msgspec.structs import replace
 
-from ha.spec import Branch, Fault, Liveness, Scenario, rules
+from ha.spec import Branch, Experiment, Fault, Liveness, Scenario, Topology, rules
 from ha.spec.problems import Problems
 
 
@@ -59,15 +59,12 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_valid(self) -> bool:
         """Report whether the scenario passes validation, and wipes no more disks than the cluster tolerates."""
-        problems = Problems("case")
         topology, experiment = self.base_scenario.topology, self.scenario().experiment
-        rules.experiment(experiment, (), problems.report)
-        rules.combination(topology, experiment, problems.report)
-        if rules.hits_a_target_twice(experiment):  # valid, but the second fault would add little
+        if not is_valid_case(topology, experiment):
             return False
         if experiment.steps:  # how many disks may be lost depends on the members at that moment
             loses_disk = any(fault.fault in ("wipe-disk", "bit-flip") for fault in experiment.faults)
-            return not (problems.found or loses_disk or self.liveness)
+            return not (loses_disk or self.liveness)
         members = topology.names(topology.etcd_role)
         lost_disks = sum(
             1 if fault.target.select in (*members, "etcd-leader") or fault.target.take == "one" else inf
@@ -75,4 +72,12 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
             if fault.fault == "wipe-disk"
         )
         # A wiped member can rejoin only through a majority of the others. The core of a liveness check may lack one.
-        return not problems.found and lost_disks <= (0 if self.liveness else (len(members) - 1) // 2)
+        return lost_disks <= (0 if self.liveness else (len(members) - 1) // 2)
+
+
+def is_valid_case(topology: Topology, experiment: Experiment) -> bool:
+    """Report whether a search may run this. A second fault on one target is valid in a file, but would add little."""
+    problems = Problems("case")
+    rules.experiment(experiment, (), problems.report)
+    rules.combination(topology, experiment, problems.report)
+    return not problems.found and not rules.hits_a_target_twice(experiment)

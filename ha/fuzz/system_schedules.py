@@ -12,10 +12,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ha.spec import Expect, Experiment, Fault, FaultName, Scenario, Target, Topology, rules
+from ha.fuzz.paths import is_valid_case
+from ha.spec import Expect, Experiment, Fault, FaultName, Scenario, Target, Topology
 from ha.spec.custom.rules import untested_promises
 from ha.spec.faults import FAULT_KINDS
-from ha.spec.problems import Problems
 from ha.spec.vocabulary import CLIENTS
 from ha.world import Random
 
@@ -57,7 +57,7 @@ def draw(base: Scenario, seed: int) -> Scenario:
     at_s, count = _CALM_S, random.randint(1, _FAULTS_MAX)
     while len(faults) < count:
         fault = _draw_fault(random, base.topology, at_s, length_s)
-        if _is_valid(base.topology, _with_faults(experiment, [*faults, fault])):
+        if is_valid_case(base.topology, _with_faults(experiment, [*faults, fault])):
             faults.append(fault)
             at_s += random.uniform(0.3, 1.4) * (fault.for_s or _CALM_S)  # most faults overlap the one before
     return Scenario(
@@ -98,13 +98,6 @@ def _draw_target(random: Random, topology: Topology, *, is_group: bool) -> Targe
     return random.choice(targets)
 
 
-def _is_valid(topology: Topology, experiment: Experiment) -> bool:
-    problems = Problems("")
-    rules.experiment(experiment, (), problems.report)
-    rules.combination(topology, experiment, problems.report)
-    return not problems.found and not rules.hits_a_target_twice(experiment)
-
-
 def _with_faults(experiment: Experiment, faults: Sequence[Fault]) -> Experiment:
     """Return the experiment with these faults, and with no more time around them than it needs."""
     early_s = min((fault.at_s for fault in faults), default=_CALM_S) - _CALM_S
@@ -124,7 +117,7 @@ def simpler(scenario: Scenario) -> Iterator[Scenario]:
             shorter = replace(fault, for_s=round(fault.for_s / 2, 1))
             variants.append(_with_faults(experiment, [*faults[:i], shorter, *faults[i + 1 :]]))
     for one in variants:
-        if _is_valid(scenario.topology, one):
+        if is_valid_case(scenario.topology, one):
             yield replace(scenario, topology=_with_tested_promises(scenario.topology, one), experiment=one)
 
 
