@@ -91,7 +91,7 @@ def test_rounds_survive_the_loss_of_a_worker(
     (tmp_path / "small.yaml").write_text(_COMPARISON)
     spec = load(tmp_path / "small.yaml")
     assert isinstance(spec, Comparison)
-    monkeypatch.setattr(comparison, "_run_first_step", lambda *_: None)  # slow, and not distributed
+    monkeypatch.setattr(comparison, "_first_steps", lambda _: [])  # slow, and not distributed
 
     class Killer(Listener):
         def step(self, done: int, total: int, what: str) -> None:
