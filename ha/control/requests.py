@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import msgspec
-import msgspec.inspect
 import trio
 
 from ha.control import errors

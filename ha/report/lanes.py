@@ -19,12 +19,7 @@ from typing import Literal, NamedTuple, TypeAlias
 
 import msgspec
 
-from ha.history import (
-    Event,
-    LeaderClaim,
-    PhaseEvent,
-    StepEvent,
-)
+from ha.history import Event, LeaderClaim, PhaseEvent, StepEvent
 from ha.history.result import DegradedWindow, FaultRecord, Run, Window
 from ha.report.leadership import NodeStatus, claims_text, leaders_by_role, role_of, statuses
 from ha.report.text import degradation, degraded_share, fault_title, in_force_until_s, seconds

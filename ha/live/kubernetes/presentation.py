@@ -101,9 +101,8 @@ class Kubernetes(LivePresentation):
         if hit and len(f"{name}: {hit}") <= _CHIP_LETTERS:
             label = f"{name}: {hit}"
         elif name == "etcd":
-            role = ", ".join(
-                seen.members[node.name].alarms if node.name in seen.members else ()
-            ) or seen.membership.of_member(node.name)
+            alarms = seen.members[node.name].alarms if node.name in seen.members else ()
+            role = ", ".join(alarms) or seen.membership.of_member(node.name)
             label = (f"etcd {STAR} leader" if seen.leader == node.name else "etcd") + (f": {role}" if role else "")
         elif name == "virtual-ip" and node.name in seen.virtual_ip_holders:
             label = f"{name} {STAR} holder"

@@ -1,7 +1,7 @@
 """The kinds of the cluster, as data: names, scope, subresources.
 
 A `Kind` holds only what both sides of the API need to address an object. The API server declares defaults, validation
-and immutable fields (`ha.model.controlplane.apiserver.resources`). To add a kind to the cluster, start with a `Kind`
+and immutable fields (`ha.model.controlplane.apiserver.strategies`). To add a kind to the cluster, start with a `Kind`
 here.
 
 Names and storage keys are upstream's: see ``kubectl api-resources``, and ``/registry/<resource>/<namespace>/<name>`` in
