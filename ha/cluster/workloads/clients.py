@@ -53,6 +53,7 @@ class Connection:
         self._max_idle = max_idle
         self._http = self._connect()
         self._values = count()
+        self._unused_value: str | None = None
         self._served = True
         self._unserved_since_s = 0.0
         self.late_s = 0.0
@@ -64,7 +65,8 @@ class Connection:
 
     def new_value(self) -> str:
         """Return a value that no other operation writes."""
-        return f"{self.workload}-{self.number}-{next(self._values)}"
+        self._unused_value = f"{self.workload}-{self.number}-{next(self._values)}"
+        return self._unused_value
 
     async def back_off(self, until: trio.Event | None = None) -> None:
         """Pause if the last request was not served, but not after `until` is set."""
@@ -122,6 +124,9 @@ class ApiClient(Connection):
         self, type_: OperationType, key: str, *, value: str | None = None, expected: int | None = None
     ) -> Operation:
         """Perform one operation and record it."""
+        if value is not None:
+            assert value == self._unused_value, "the checkers need unique values: write each new_value() once"
+            self._unused_value = None
         request = configmaps.call(type_, self.workload, key, value=value, expected=expected)
         begun = self._begin(type_, key, value=value, expected=expected)
         return await self._complete(begun, await self._request(type_, request))

@@ -19,7 +19,7 @@ from ha.history import Operation
 from ha.http import HttpError
 from ha.model.etcd.errors import EtcdError
 from ha.model.kube.errors import ApiError
-from ha.spec import WorkloadType
+from ha.spec.workload_kinds import WORKLOADS, WorkloadType
 from ha.workload import Driver
 from ha.workload.pacing import Arrivals, Backoff
 
@@ -29,8 +29,8 @@ _CATCH_UP_SILENT_S = 5.0
 """The same for a watch without progress notifications (of the real etcd), which does not show that it is up to date."""
 _ALL_KEYS = Interest(key="a", range_end="{")
 """All keys that clients of etcd write. Each begins with the name of its workload."""
-_STORE_WORKLOADS: tuple[WorkloadType, ...] = ("store", "put", "lock")
-_API_WORKLOADS: tuple[WorkloadType, ...] = ("register", "create")
+_STORE_WORKLOADS = [name for name, kind in WORKLOADS.items() if "write" in kind.operations and not kind.api]
+_API_WORKLOADS = [name for name, kind in WORKLOADS.items() if "write" in kind.operations and kind.api]
 _API = "API"
 
 

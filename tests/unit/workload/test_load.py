@@ -39,6 +39,18 @@ def test_every_workload_type_has_a_driver():
     assert set(DRIVERS) == set(get_args(WorkloadType)) - set(SYSTEM_ONLY)
 
 
+async def test_a_driver_that_repeats_a_value_cannot_accuse_the_cluster(bench, autojump_clock, monkeypatch):
+    async def write_twice(_driver, client):
+        value = client.new_value()
+        await client.invoke("create", "a", value=value)
+        with pytest.raises(AssertionError, match="unique values"):
+            await client.invoke("create", "b", value=value)
+
+    monkeypatch.setattr(DRIVERS["create"], "_turn", write_twice)
+    await run(bench.load(CREATE), 0.1)
+    assert {operation.key for operation in bench.history} == {"a"}
+
+
 async def test_register_history_of_a_correct_store_is_linearizable(bench, autojump_clock):
     bench.api.delay_s = 0.02
     final = await run(bench.load(REGISTER))
