@@ -26,9 +26,10 @@ from ha.check.degradation import degradation
 from ha.check.redundancy import redundant_at_s
 from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.experiment.settling import have_writes_recovered, last_bad_s
-from ha.history import LeaderClaim, MemberSample, Operation, PhaseEvent, StepEvent
+from ha.history import Operation, PhaseEvent, StepEvent
 from ha.history.comparison import KEPT_WRITE, FailureRun, GroupOutage, RepairCost
 from ha.history.result import Degradation, DegradedWindow, FaultRecord, Run, Window
+from ha.report.leadership import leaders_before
 from ha.spec import Fault, Scenario, Topology
 from ha.spec.comparison import POD_GROUPS, SettlingExperiment, slow_s, takeover_s
 from ha.spec.faults import INSTANT
@@ -140,10 +141,7 @@ def _has_stalled(operation: Operation, stalls: Sequence[Window], end_s: float) -
 
 
 def _hit_leader(run: Run, fault: FaultRecord) -> bool:
-    if claims := [one for one in run.events if isinstance(one, LeaderClaim) and one.at_s <= fault.injected_s]:
-        return any({one.node: one.leads for one in claims if one.node in fault.nodes}.values())
-    samples = [one for one in run.events if isinstance(one, MemberSample) and one.at_s <= fault.injected_s]
-    return next((one.leader for one in reversed(samples) if one.leader), None) in fault.nodes
+    return any(node in fault.nodes for node in leaders_before(run.events, run.result.faults, fault.injected_s))
 
 
 def with_outages(

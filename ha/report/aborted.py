@@ -30,6 +30,7 @@ def aborted_result(spec: Scenario, reason: str, *, seed: int, directory: Path, r
         engine=spec.topology.etcd.engine,
         timings=spec.topology.timings_name,
         timings_s={},
+        system=spec.topology.rules.record(),
         other_system=spec.topology.other_system,
         seed=seed,
         started=f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",

@@ -78,8 +78,10 @@ def elections(events: Iterable[Event]) -> Iterator[tuple[float, str]]:
     latest: dict[str, MemberSample] = {}
     for sample in sorted((one for one in events if isinstance(one, MemberSample)), key=lambda one: one.at_s):
         latest[sample.member] = sample
-        if node := elected(latest.values()):
-            yield sample.at_s, node
+        # When a leader dies, a deposed one may still claim an older term.
+        followed = latest.get(sample.leader or "")
+        if followed and followed.node == elected(latest.values()):
+            yield sample.at_s, followed.node
 
 
 def leaders_before(events: Sequence[Event], faults: Sequence[FaultRecord], at_s: float) -> list[str]:

@@ -10,6 +10,7 @@ from ha.report.leadership import leaders_before
         pytest.param([("a", "a", 2), ("b", "b", 3), ("a", "a", 2)], "b", id="a deposed leader thaws"),
         pytest.param([("a", "a", 5), ("a", None, None), ("b", "b", 2)], "b", id="a restore resets the term"),
         pytest.param([("a", "a", 5), ("b", "b", 2), ("a", "b", 2)], "b", id="the old leader is sampled late"),
+        pytest.param([("a", "a", 2), ("b", "b", 3), ("b", None, None)], "b", id="the successor dies"),
         pytest.param([("a", "a", 2), ("a", None, None)], "a", id="no successor yet"),
     ],
 )
