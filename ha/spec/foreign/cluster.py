@@ -75,7 +75,8 @@ def _add_keepalived(draft: Draft, paths: Sequence[Path], directory: Path) -> Non
     first, *peers = (relpath(path.resolve(), directory.resolve()) for path in paths)
     draft.set("virtual_ip.config", first)
     if peers:
-        draft.set("virtual_ip.peer_configs", peers)
+        origin = Setting(paths[-1], 1, "vrrp_instance", parse.Mapping({}, 1))
+        draft.set("virtual_ip.peer_configs", peers, origin)
     draft.counts["load-balancer"] = count = 1 + (len(peers) or files[paths[0]].peers or 1)
     draft.assumptions.append(f"load-balancer nodes: {count}. They share no machine with a control plane.")
     for path, found in files.items():

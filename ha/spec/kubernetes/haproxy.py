@@ -311,7 +311,7 @@ class _Reader:
                 self.result.left_out.append(line.named())
             else:
                 servers.append(self._server(line, given))
-                if len({one.weight for one in (servers[0], servers[-1])}) > 1:
+                if servers[-1].weight and len({one.weight for one in servers} - {0}) > 1:
                     self.result.unmodelled.append(Named(line.number, "unequal weights"))
         if not servers:
             raise back.head.error(f"{back.head.text!r} has no server", "a server line for each API server")

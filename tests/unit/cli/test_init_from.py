@@ -134,6 +134,13 @@ def test_each_load_balancer_can_bring_its_keepalived_file() -> None:
     assert (topology.count("load-balancer"), len(topology.virtual_ip.peer_configs)) == (2, 1)
 
 
+def test_keepalived_files_of_different_routers_are_refused(capsys: pytest.CaptureFixture[str]) -> None:
+    assert init(KEEPALIVED, KEEPALIVED.replace("id 7", "id 8")) == 2
+    error = capsys.readouterr().err
+    assert "do not form one virtual router" in error
+    assert "my-cluster.yaml" not in error
+
+
 def test_the_config_map_of_a_running_cluster_is_read() -> None:
     data = {"ClusterConfiguration": HEAD + "controlPlaneEndpoint: a"}
     assert converted(json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "data": data})).count("control-plane") == 3
