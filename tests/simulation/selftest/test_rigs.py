@@ -70,7 +70,7 @@ def test_the_garbage_collector_keeps_an_orphan_that_its_informer_shows_late(monk
 
 def test_the_seed_of_a_run_draws_its_rigs(monkeypatch: pytest.MonkeyPatch) -> None:
     seeds = []
-    monkeypatch.setattr("ha.cluster.system.run_rigs", lambda seed: seeds.append(seed) or [])
+    monkeypatch.setattr("ha.selftest.instruments.run_rigs", lambda seed: seeds.append(seed) or [])
     experiment = Experiment(
         name="e",
         claim="c",
