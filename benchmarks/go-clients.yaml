@@ -1,7 +1,7 @@
 apiVersion: ha/v1
 kind: Benchmark
 name: go-clients
-question: How long does a faulty follower stop a client that keeps its connection, with stacked and with external etcd?
+question: How long does a faulty machine stop a client that keeps its connection, with stacked and with external etcd?
 measure: comparison
 of: [stacked-3, external-3]
 programs: real

@@ -1,0 +1,27 @@
+apiVersion: ha/v1
+kind: Benchmark
+name: go-clients
+question: How long does a faulty machine stop a client that keeps its connection, with stacked and with external etcd?
+measure: comparison
+of: [stacked-3, external-3]
+programs: real
+rounds: 3
+hold: until-settled
+failures:
+- {title: Lose one control plane, experiment: kill-control-plane}
+- {title: Lose the etcd leader's machine, experiment: kill-etcd-leader}
+- {title: Lose two control planes, experiment: lose-two-control-planes}
+- {title: Freeze an etcd follower's machine, experiment: freeze-follower}
+- {title: Freeze a control plane, experiment: freeze-control-plane, stacked: freeze-follower}
+- {title: Cut a follower from its peers, experiment: cut-follower-from-peers}
+- {title: A follower's machine goes silent, experiment: silence-follower}
+- {title: Lose the load balancer, experiment: lose-load-balancer}
+workloads:
+- {type: create, clients: 48, rate: 100}
+- {type: create, connection: kept, clients: 12, rate: 60}
+- {type: register, clients: 12, rate: 25, keys: 10}
+- {type: cached-read, clients: 10, rate: 20}
+- {type: service, rate: 20}
+- {type: rollout, replicas: 1, rate: 1}
+- {type: replacement, replicas: 2, rate: 1}
+full_rounds: 3
