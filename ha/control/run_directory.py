@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -14,6 +13,7 @@ from ha.control import errors
 from ha.control.errors import CommandError
 from ha.control.messages import show_notes
 from ha.history.result import Result
+from ha.spec.kubernetes.config_lines import without_inline_secrets
 from ha.world.real.folders import used_bytes
 from ha.world.real.log_limit import LOG_BYTES_MAX, long_logs
 
@@ -69,7 +69,8 @@ def copy_inputs(directory: Path, files: Sequence[Path]) -> None:
     kept.mkdir()
     for number, file in enumerate(files, start=1):
         name = file.name if not (kept / file.name).exists() else f"{number}-{file.name}"
-        shutil.copy(file, kept / name)
+        (kept / name).touch(file.stat().st_mode | 0o600)
+        (kept / name).write_bytes(without_inline_secrets(file.read_bytes()))
 
 
 def warn_if_large(directory: Path) -> None:

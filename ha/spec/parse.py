@@ -118,8 +118,8 @@ def only_document(path: Path, documents: abc.Sequence[Node]) -> Node:
     return documents[0]
 
 
-def read_text(path: Path, *, mebibytes_max: int = MAX_BYTES >> 20) -> str:
-    """Raises SpecError."""
+def read_text(path: Path, *, mebibytes_max: int = MAX_BYTES >> 20, errors: str = "strict") -> str:
+    """`errors`: as for `bytes.decode`. Raises SpecError."""
 
     def refuse(message: str, allowed: str = "a YAML file") -> SpecError:
         return SpecError([Problem(file=str(path), field=ROOT, message=message, allowed=allowed)])
@@ -136,8 +136,9 @@ def read_text(path: Path, *, mebibytes_max: int = MAX_BYTES >> 20) -> str:
         data = path.read_bytes()
     except OSError as error:
         raise refuse(f"cannot be read: {error.strerror}") from None
+    encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
     try:
-        text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+        text = data.decode(encoding, errors)
     except UnicodeDecodeError:
         raise refuse("is not UTF-8 text", "YAML in UTF-8") from None
     if "\0" in text:

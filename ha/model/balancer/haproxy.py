@@ -24,7 +24,6 @@ for external programs (`ha.world.external_source`), and the API servers apply th
 from __future__ import annotations
 
 import csv
-import re
 from collections.abc import Iterator, Mapping
 from shlex import quote
 from typing import NamedTuple
@@ -35,7 +34,7 @@ import trio
 from ha.model.balancer.checks import wait_healthy
 from ha.model.balancer.config import RETRIES, handshake_timeout_s
 from ha.model.balancer.config import Config as BalancerConfig
-from ha.spec.kubernetes.haproxy import HaproxyFile
+from ha.spec.kubernetes.haproxy import HaproxyFile, escaped
 from ha.world import Address, Credentials, Host, external_source
 
 STATISTICS = "/stats;csv"
@@ -121,7 +120,7 @@ def _users_proxy(config: BalancerConfig, file: HaproxyFile, address: str, subnet
     def text(words: list[str]) -> str:
         if tls is None:
             words = ["tcp-check" if one == "ssl-hello-chk" else one for one in words if one not in ("ssl", "check-ssl")]
-        return " ".join(map(_escape, words))
+        return escaped(words)
 
     for kind, lines in file.sections:
         yield kind + {"frontend": " control-plane", "backend": f" {_POOL}", "listen": f" {_POOL}"}.get(kind, "")
@@ -134,11 +133,6 @@ def _users_proxy(config: BalancerConfig, file: HaproxyFile, address: str, subnet
     for (name, backend), server in zip(config.backends.items(), file.servers, strict=True):
         verify = f"required ca-file {quote(tls.authority)}" if tls and server.verifies else "none"
         yield f"    server {name} {backend} {text(server.options)} verify {verify}"
-
-
-def _escape(word: str) -> str:
-    """Return a word that HAProxy reads as one word, without variables and comments."""
-    return re.sub(r"""[\x00-\x20"'#$\\]""", lambda match: f"\\x{ord(match[0]):02x}", word)
 
 
 def _default_proxy(config: BalancerConfig, address: str, subnet: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from posixpath import relpath
 
@@ -12,7 +12,7 @@ from ha.spec.foreign import kind, kubeadm
 from ha.spec.foreign.draft import Draft
 from ha.spec.foreign.fields import api_group, child, items, text
 from ha.spec.foreign.settings import Setting
-from ha.spec.kubernetes.config_lines import Named, read_config
+from ha.spec.kubernetes.config_lines import Named, read_config, without_secrets
 from ha.spec.kubernetes.haproxy import HaproxyFile, read_haproxy
 from ha.spec.kubernetes.keepalived import KeepalivedFile, read_keepalived
 from ha.spec.parse import Node
@@ -20,48 +20,41 @@ from ha.spec.problems import ROOT, Problem, SpecError
 
 _ALLOWED = "a file of kubeadm, kind, HAProxy or keepalived"
 _GROUPS = (*kubeadm.API_GROUPS, "kubelet.config.k8s.io", "kubeproxy.config.k8s.io")
-_SECTIONS = {
-    "YAML": r"""["']?apiVersion["']?\s*:""",
-    "keepalived": r"(vrrp_instance|vrrp_script|global_defs|virtual_server)[\s{]",
-    "HAProxy": r"(global|defaults|frontend|backend|listen)\s",
-}
+_YAML = re.compile(r"""(?m)^[ \t]*["']?apiVersion["']?\s*:""")
+_KEEPALIVED = re.compile(r"(?m)^[ \t]*(vrrp_instance|vrrp_script|global_defs|virtual_server)[\s{]")
+_HAPROXY = re.compile(r"(?m)^[ \t]*(global|defaults|frontend|backend|listen)\s")
 
 
 def read_cluster(paths: Sequence[Path], directory: Path) -> Draft:
     """`directory`: where the topology will be. Raises SpecError."""
     draft = Draft()
-    tools = {path: _tool_of(path) for path in paths}
-    documents, routers, balancers = ([path for path in tools if tools[path] == tool] for tool in _SECTIONS)
+    texts = {path: without_secrets(read_config(path)) for path in paths}
+    configs = [path for path in texts if not _YAML.search(texts[path])]  # a ConfigMap may contain their sections
+    routers = {path: read_keepalived(texts[path], str(path)) for path in configs if _KEEPALIVED.search(texts[path])}
+    balancers = [path for path in configs if path not in routers and _HAPROXY.search(texts[path])]
     if balancers[1:]:
-        raise _unusable(
-            balancers[1], 1, f"{balancers[0]} configures HAProxy already", "one file for all load balancers"
-        )
-    for path in documents:
-        _add_yaml(draft, path)
+        raise _unusable(balancers[1], 1, f"{balancers[0]} configures HAProxy too", "one file for all load balancers")
+    for path in texts:
+        if path not in (*routers, *balancers):
+            _add_yaml(draft, path)  # it also reports a file of no known tool
     if balancers:
-        _add_haproxy(draft, balancers[0], directory)
+        _add_haproxy(draft, balancers[0], texts[balancers[0]], directory)
     if routers:
         _add_keepalived(draft, routers, directory)
+        if not balancers:
+            draft.assumptions.append("They run HAProxy as in kubeadm's guide. Add your haproxy.cfg if you have one.")
     kubeadm.carry_over(draft, has_front=bool(balancers or routers))
     return draft
-
-
-def _tool_of(path: Path) -> str:
-    """What is not recognized counts as YAML, whose reader reports why it cannot be used."""
-    try:
-        is_readable = path.is_file() and path.stat().st_size <= parse.MAX_BYTES
-        content = path.read_text("utf-8-sig", "ignore").replace("\0", "") if is_readable else ""  # also UTF-16
-    except OSError:
-        return "YAML"
-    return next((one for one, start in _SECTIONS.items() if re.search(rf"(?m)^[ \t]*{start}", content)), "YAML")
 
 
 def _unusable(path: Path, line: int, message: str, allowed: str = _ALLOWED) -> SpecError:
     return SpecError([Problem(file=str(path), field=ROOT, line=line, message=message, allowed=allowed)])
 
 
-def _add_haproxy(draft: Draft, path: Path, directory: Path) -> None:
-    found = read_haproxy(read_config(path), str(path))
+def _add_haproxy(draft: Draft, path: Path, config: str, directory: Path) -> None:
+    found = read_haproxy(config, str(path))
+    draft.api_hosts = found.hosts
+    draft.assumptions.append(f"The API servers are those of {found.backend.setting} ({path}:{found.backend.line}).")
     draft.set("load_balancer.config", relpath(path.resolve(), directory.resolve()))
     if draft.counts.setdefault("control-plane", len(found.servers)) != len(found.servers):
         draft.assumptions.append(f"The control planes are those of kind. {path} lists {len(found.servers)}.")
@@ -69,9 +62,9 @@ def _add_haproxy(draft: Draft, path: Path, directory: Path) -> None:
     _list_unapplied(draft, path, found)
 
 
-def _add_keepalived(draft: Draft, paths: Sequence[Path], directory: Path) -> None:
-    """`paths`: the file of the first load balancer, or of each."""
-    files = {path: read_keepalived(read_config(path), str(path)) for path in paths}
+def _add_keepalived(draft: Draft, files: Mapping[Path, KeepalivedFile], directory: Path) -> None:
+    """`files`: that of the first load balancer, or of each."""
+    paths = list(files)
     first, *peers = (relpath(path.resolve(), directory.resolve()) for path in paths)
     draft.set("virtual_ip.config", first)
     if peers:

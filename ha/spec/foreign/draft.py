@@ -20,6 +20,8 @@ class Draft:
         self.settings = Settings()
         self.counts: dict[str, int] = {}
         """By role."""
+        self.api_hosts: list[str] = []
+        """The addresses of the control planes, if a load balancer lists them."""
         self.assumptions: list[str] = []
         self.unapplied: list[Problem] = []
         """What is not carried over, besides the remaining `settings`."""

@@ -117,7 +117,6 @@ def carry_over(draft: Draft, *, has_front: bool = False) -> None:
 
 
 def _members(draft: Draft) -> None:
-    """Kubespray declares its etcd as external, even if the members run on the control planes."""
     settings = draft.settings
     if external := settings.below(f"{_CLUSTER}.etcd.external"):
         endpoints = external.get("endpoints") or next(iter(external.values()))
@@ -126,20 +125,33 @@ def _members(draft: Draft) -> None:
         settings.take(endpoints.key)
         for unused in settings.below(f"{_CLUSTER}.etcd.local").values():
             settings.leave_out(unused, "etcd is external")
-        own = settings.text("InitConfiguration.localAPIEndpoint.advertiseAddress")
-        is_local = own and any(re.search(rf"//\[?{re.escape(own)}]?:", url) for url in urls)
-        if is_local and draft.count("control-plane", len(urls), endpoints) == len(urls):
-            draft.set("control_plane.etcd_servers", "every-member")
-            draft.assumptions.append("Each member runs on a control plane, because one has the advertiseAddress.")
-        else:
-            draft.set("etcd.topology", "external")
-            draft.count("etcd", len(urls), endpoints)
+        _place_members(draft, urls, endpoints)
         draft.assumptions.append("etcd has its default flags. Add yours as etcd.extra_args.")
     elif "," in settings.text(key := f"{_API}.etcd-servers") and (servers := settings.take(key)):
         draft.count("control-plane", servers.text.count(",") + 1, servers)
         draft.set("control_plane.etcd_servers", "every-member")
     elif (peers := settings.below(_ETCD).get("initial-cluster")) and "," in peers.text:
         draft.count("control-plane", len({peer.partition("=")[0] for peer in peers.text.split(",")}), peers)
+
+
+def _place_members(draft: Draft, urls: set[str], endpoints: Setting) -> None:
+    """Kubespray declares its etcd as external, even if the members run on the control planes.
+
+    Its ConfigMap names those only in certSANs. That is the last resort, because some people list all machines there.
+    """
+    hosts = {re.sub(r"^\w+://|:[0-9]+/?$|[][]", "", url) for url in urls}
+    known = {*draft.api_hosts, draft.settings.text("InitConfiguration.localAPIEndpoint.advertiseAddress")} - {""}
+    if not known and (names := draft.settings.below(f"{_CLUSTER}.apiServer").get("certSANs")):
+        known = hosts if len(hosts) > 1 and hosts <= set(map(text, items(names.value))) else set()
+    if hosts <= {"127.0.0.1", "::1", "localhost"}:
+        draft.assumptions.append("Each control plane runs a member, because etcd's endpoint is local.")
+    elif hosts & known and draft.count("control-plane", len(urls), endpoints) == len(urls):
+        draft.set("control_plane.etcd_servers", "every-member")
+        draft.assumptions.append("Each member runs on a control plane, because API servers and etcd share an address.")
+    else:
+        draft.set("etcd.topology", "external")
+        draft.count("etcd", len(urls), endpoints)
+        draft.assumptions.append("Each endpoint of etcd is one member, which shares no machine with a control plane.")
 
 
 def _control_plane_timings(draft: Draft) -> None:

@@ -15,6 +15,7 @@ from ha.spec.problems import ROOT, Problem, SpecError, nearest
 _SECRET = re.compile(
     r"""((?:stats[ \t]+auth|password|auth_pass|(?i:bearer|basic))\\?[ \t]+)(?:"[^"\n]*"|'[^'\n]*'|[^\s"'{}\\]+)"""
 )
+_FRONT_FIELD = re.compile(rb"(?m)^( *)(load_balancer|virtual_ip):.*(\n(\1 .*|[ \r]*(#.*)?$))*")
 
 
 class Named(NamedTuple):
@@ -54,9 +55,19 @@ class Line(NamedTuple):
 
 
 def read_config(path: Path) -> str:
-    """Return the text of a file without its passwords, because runs store it. Raises SpecError."""
+    """Return the text of a file. Both programs accept comments in any encoding. Raises SpecError."""
     try:
-        text = parse.read_text(path)
+        text = parse.read_text(path, errors="replace")
     except SpecError as error:
         raise SpecError(replace(one, allowed="a configuration file in UTF-8") for one in error.problems) from None
-    return _SECRET.sub(r"\1hidden", re.sub(r"\r\n?", "\n", text)).rstrip() + "\n"
+    return re.sub(r"\r\n?", "\n", text).rstrip() + "\n"
+
+
+def without_secrets(config: str) -> str:
+    """Return the text that a run may store."""
+    return _SECRET.sub(r"\1hidden", config)
+
+
+def without_inline_secrets(file: bytes) -> bytes:
+    """Return a YAML file without the passwords in its inline configurations. All other bytes stay."""
+    return _FRONT_FIELD.sub(lambda field: without_secrets(field[0].decode("latin-1")).encode("latin-1"), file)

@@ -11,11 +11,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from ha.spec.kubernetes.config_lines import Named, read_config
+from ha.spec.kubernetes.config_lines import Named, read_config, without_secrets
 from ha.spec.kubernetes.haproxy import HaproxyFile, read_haproxy
 from ha.spec.kubernetes.keepalived import KeepalivedFile, read_keepalived
 from ha.spec.model import Topology
-from ha.spec.parse import read_text
 from ha.spec.problems import Report, SpecError
 from ha.spec.timings import nearest_preset, own_values
 
@@ -33,13 +32,13 @@ def with_front_files(topology: Topology, file: Path, report: Report) -> Topology
             return None
         try:
             text, name = (value, "line") if "\n" in value else (read_config(file.parent / value), value)
-            read(text, name)
-            if found := _PASSWORD.findall(value if "\n" in value else read_text(file.parent / value)):
+            read(without_secrets(text), name)
+            if found := _PASSWORD.findall(text):
                 passwords.add(frozenset(found))
         except SpecError as error:
             report(field, str(error))
             return None
-        return text
+        return without_secrets(text)
 
     balancer, vip = topology.load_balancer, topology.virtual_ip
     peers = [load(one, f"virtual_ip.peer_configs[{i}]", read_keepalived) for i, one in enumerate(vip.peer_configs)]
@@ -89,6 +88,11 @@ def front_notes(topology: Topology) -> Iterator[str]:
         if (listed := len(file.servers)) != (count := topology.count("control-plane")):
             outcome = "The last one is repeated" if listed < count else "The first ones are used"
             yield f"Servers in load_balancer.config: {listed}; control planes: {count}. {outcome}."
+        if file.pins_sources:
+            yield (
+                "load_balancer.config chooses the server by a client's address, and the workloads share one address. "
+                "So a failure hits all of their clients or none. To measure the share, use only balance roundrobin."
+            )
         if "load_balancer_check" in own_values(topology.timings, topology.pinned_timings):
             yield "load_balancer.config sets the interval of the checks, not timings.load_balancer_check."
         if topology.security == "none" and any(one.check in ("tls", "ssl-hello") for one in file.servers):

@@ -7,6 +7,7 @@ values are HAProxy's defaults. `ha.spec.kubernetes.haproxy_keywords` decides how
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Literal
@@ -57,6 +58,26 @@ class HaproxyFile(msgspec.Struct, kw_only=True):
     """What no engine applies."""
     unmodelled: list[Named] = []
     """What only the real HAProxy applies."""
+    backend: Named = Named(0, "")
+    hosts: list[str] = []
+    """Those of the servers. They are only compared with the addresses in the user's other files."""
+    line_numbers: dict[str, int] = {}
+    """By the text of a line in `sections`, or of the options of a server."""
+
+    def trial_lines(self) -> Iterator[tuple[int, str]]:
+        """Yield a configuration for ``haproxy -c``, which opens no socket. Each line has the number of its origin."""
+        for kind, lines in self.sections:
+            yield self.backend.line, kind if kind in ("global", "defaults") else f"{kind} api-{kind}"
+            yield from ((self.line_numbers[escaped(words)], escaped(words)) for words in lines)
+            if kind in ("frontend", "listen"):
+                yield self.backend.line, "bind 127.0.0.1:6443"
+        for i, options in enumerate(escaped(server.options) for server in self.servers):
+            yield self.line_numbers[options], f"server s{i} 127.0.0.1:6443 {options} verify none"
+
+    @property
+    def pins_sources(self) -> bool:
+        """Whether all connections from one address go to one server."""
+        return self.balance == "source" or "stick on src" in self.line_numbers
 
     @property
     def idle_timeout_s(self) -> float | None:
@@ -98,7 +119,7 @@ def read_haproxy(text: str, file: str = "haproxy.cfg") -> HaproxyFile:
     sections = _sections(text, file)
     front, back = _api_proxy(sections, file)
     _require_pass_through(front, back)
-    reader = _Reader()
+    reader = _Reader(back)
     reader.add("global", [line for one in sections if one.kind == "global" for line in one.lines])
     for one in dict.fromkeys((front, back)):
         kind = "listen" if front is back else "frontend" if one is front else "backend"
@@ -112,6 +133,11 @@ def read_haproxy(text: str, file: str = "haproxy.cfg") -> HaproxyFile:
     result.left_out = sorted({*result.left_out, *(one.head.named() for one in others)})
     result.unmodelled = sorted(set(result.unmodelled))
     return result
+
+
+def escaped(words: list[str]) -> str:
+    """Return a line in which HAProxy reads these words, without variables and comments."""
+    return " ".join(re.sub(r"""[\x00-\x20"'#$\\]""", lambda match: f"\\x{ord(match[0]):02x}", word) for word in words)
 
 
 def _unquote(match: re.Match[str]) -> str:
@@ -208,10 +234,19 @@ def _options(line: Line, start: int) -> dict[str, Line]:
     return options
 
 
+def _template_size(line: Line) -> int:
+    match = re.fullmatch(r"(?:([0-9]{1,3})-)?([0-9]{1,3})", line.words[2])
+    if match and 1 <= (size := int(match[2]) - int(match[1] or 1) + 1) <= 50:
+        return size
+    raise line.error(f"found {line.words[2]!r}", "1 to 50 servers, such as 3 or 1-3")
+
+
 class _Reader:
-    def __init__(self) -> None:
-        self.result = HaproxyFile()
+    def __init__(self, back: _Section) -> None:
+        self.result = HaproxyFile(backend=back.head.named())
+        self._expects_401 = any(line.text == "http-check expect status 401" for line in back.find("http-check"))
         self._check = "tcp-check"
+        self._check_line = 0
         self._method = Named(0, "OPTIONS")
         self._connects: dict[str, list[str]] = {}
         """The options of ``http-check connect`` and ``tcp-check connect``."""
@@ -219,7 +254,7 @@ class _Reader:
     def add(self, kind: str, lines: list[Line]) -> list[Line]:
         """Add a section for the real HAProxy. Returns the lines that the model applies."""
         kept: list[Line] = []
-        for line in map(self._without_targets, lines):
+        for line in map(self._without_targets, map(self._without_401, lines)):
             if kind != "global":
                 _validate(line)
             elif line.words[0] in keywords.OF_PROXIES - keywords.ALSO_GLOBAL:
@@ -236,7 +271,17 @@ class _Reader:
             elif not keywords.REPLACED.fullmatch(line.text):
                 self.result.left_out.append(line.named(1 if kind == "global" else 2))
         self.result.sections.append((kind, [line.words for line in kept]))
+        self.result.line_numbers |= {escaped(line.words): line.number for line in kept}
         return [line for line in kept if keywords.MODELLED.fullmatch(line.text) or line.text.startswith("http-check s")]
+
+    def _without_401(self, line: Line) -> Line:
+        """Adapt a check for API servers that refuse anonymous requests. Like that refusal, /version needs no etcd."""
+        if line.text == "http-check expect status 401":
+            self.result.left_out.append(Named(line.number, "status 401, replaced by any response to /version"))
+            return line._replace(words=[*line.words[:3], "200-499"])
+        if self._expects_401 and line.words[:2] in (["option", "httpchk"], ["http-check", "send"]):
+            return line._replace(words=["/version" if word.startswith("/") else word for word in line.words])
+        return line
 
     def _without_targets(self, line: Line) -> Line:
         """Remove the addresses and the credentials from a line that is needed otherwise."""
@@ -278,7 +323,9 @@ class _Reader:
         result = self.result
         match line.words:
             case ["option", kind, *request]:
-                self._check = kind
+                if self._check == "httpchk" != kind:  # as in older versions of kubeadm's guide
+                    result.left_out.append(Named(self._check_line, f"option httpchk, which option {kind} overrides"))
+                self._check, self._check_line = kind, line.number
                 if request[1:] or not self._method.line:
                     self._method = Named(line.number, request[0] if request[1:] else "OPTIONS")
                 result.check_path = request[:2][-1] if request else result.check_path
@@ -310,7 +357,9 @@ class _Reader:
             elif "disabled" in given or "bootstrap" in line.words[1]:  # OpenShift's machine for the installation
                 self.result.left_out.append(line.named())
             else:
-                servers.append(self._server(line, given))
+                servers += [self._server(line, given)] * (_template_size(line) if start == 4 else 1)
+                self.result.hosts.append(re.sub(r"^\w+@|:[0-9]+$|[][]", "", line.words[start - 1]))
+                self.result.line_numbers.setdefault(escaped(servers[-1].options), line.number)
                 if servers[-1].weight and len({one.weight for one in servers} - {0}) > 1:
                     self.result.unmodelled.append(Named(line.number, "unequal weights"))
         if not servers:

@@ -81,23 +81,8 @@ SERVER_REAL = {
     "on-error": "fastinter|fail-check|sudden-death|mark-down",
 }
 SERVER_REPLACED = {
-    **dict.fromkeys(
-        [
-            "verify",
-            "verifyhost",
-            "ca-file",
-            "crt",
-            "sni",
-            "check-sni",
-            "source",
-            "id",
-            "cookie",
-            "init-addr",
-            "resolvers",
-        ],
-        ".+",
-    ),
-    **dict.fromkeys(["resolve-prefer", "resolve-opts", "resolve-net"], ".+"),
+    **dict.fromkeys(["verify", "verifyhost", "ca-file", "crt", "sni", "check-sni", "source", "id", "cookie"], ".+"),
+    **dict.fromkeys(["init-addr", "resolvers", "resolve-prefer", "resolve-opts", "resolve-net"], ".+"),
     **dict.fromkeys(["enabled", "disabled", "ssl", "no-ssl"], ""),
 }
 SERVER_OPTIONS = {
@@ -107,13 +92,13 @@ SERVER_OPTIONS = {
     **dict.fromkeys(
         """addr port agent-addr agent-port agent-inter agent-send track alpn check-alpn proto check-proto ciphers
         ciphersuites crl-file namespace socks4 redir usesrc interface ssl-min-ver ssl-max-ver pool-max-conn
-        pool-low-conn pool-purge-delay max-reuse proxy-v2-options init-state guid hash-key""".split(),
+        pool-low-conn pool-purge-delay max-reuse proxy-v2-options init-state guid hash-key npn ws curves""".split(),
         ".+",
     ),
     **dict.fromkeys(
         """agent-check no-agent-check send-proxy send-proxy-v2 send-proxy-v2-ssl send-proxy-v2-ssl-cn no-send-proxy
         check-send-proxy check-via-socks4 force-tlsv12 force-tlsv13 no-sslv3 no-tlsv10 no-tlsv11 no-tls-tickets
-        no-ssl-reuse ssl-reuse non-stick stick tfo allow-0rtt""".split(),
+        no-ssl-reuse ssl-reuse non-stick stick tfo allow-0rtt no-tlsv12 no-tlsv13 no-send-proxy-v2""".split(),
         "",
     ),
 }

@@ -111,7 +111,9 @@ def read_keepalived(text: str, file: str = "keepalived.conf") -> KeepalivedFile:
     used = [instance, *root.find("global_defs")]
     for script, use in _tracked(root, instance):
         used.append(script)
-        result.tracks.append(_track(script, use))
+        if (track := _track(script, use)).weight and result.priority == 255:
+            result.left_out.append(Named(use.number, "the weight of a script, which cannot change priority 255"))
+        result.tracks.append(track)
         result.scripts.append(script.line.named())
         known = ("script", "process", "user", "interval", "timeout", "weight", "fall", "rise")
         result.left_out += [line.named(1) for line, _ in script.children if line.words[0] not in known]
@@ -152,6 +154,7 @@ def _settings(instance: _Block, shared: _Block) -> KeepalivedFile:
     interval_s = instance.seconds("advert_int", 1.0)
     if instance.integer("version", shared.integer("vrrp_version", 2, 2, 3), 2, 3) == 2 and interval_s % 1:
         raise instance.find("advert_int")[-1].line.error(f"found {interval_s:g}", "whole seconds, or vrrp_version 3")
+    own = {line.words[-1] for line, _ in instance.find("unicast_src_ip")}  # templates list it among the peers
     return KeepalivedFile(
         priority=instance.integer("priority", 100, 1, 255),
         advert_interval_s=interval_s,
@@ -161,7 +164,7 @@ def _settings(instance: _Block, shared: _Block) -> KeepalivedFile:
         is_master=is_master,
         router_id=instance.integer("virtual_router_id", 0, 1, 255),
         has_password=bool(instance.inside("authentication")),
-        peers=len(instance.inside("unicast_peer")),
+        peers=len({line.words[0] for line, _ in instance.inside("unicast_peer")} - own),
     )
 
 

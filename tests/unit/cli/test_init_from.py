@@ -116,6 +116,28 @@ def test_external_members_on_the_control_planes_are_stacked(own: str, expected: 
     assert topology.count(topology.etcd_role) == 2
 
 
+@pytest.mark.parametrize(
+    ("hosts", "names", "others", "expected"),
+    [
+        ("192.0.2.1 192.0.2.2", "", [HAPROXY], "stacked"),
+        ("a b", "a, b, c", [], "stacked"),
+        ("a b", "a, b, c", [HAPROXY], "external"),
+        ("a b", "a, c", [], "external"),
+        ("[::1]", "", [HAPROXY], "stacked"),
+    ],
+)
+def test_other_addresses_show_where_members_run(hosts: str, names: str, others: list[str], expected: str) -> None:
+    urls = [f"https://{host}:2379" for host in hosts.split()]
+    cluster = HEAD + f"etcd: {{external: {{endpoints: {urls}}}}}\napiServer: {{certSANs: [{names}]}}"
+    topology = converted(cluster, *others)
+    assert (topology.etcd.topology, topology.count(topology.etcd_role)) == (expected, 2)
+
+
+def test_comments_of_haproxy_may_have_any_encoding() -> None:
+    Path("a").write_bytes(b"# f\xfcr alle\n" + HAPROXY.encode())
+    assert main(["init", "--from", "a"]) == 0
+
+
 def test_kind_supplies_the_nodes_and_the_patches_of_the_first_one(capsys: pytest.CaptureFixture[str]) -> None:
     topology = converted(KIND)
     assert (topology.count("control-plane"), topology.count("worker"), topology.timings.etcd_election) == (2, 0, 3)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from textwrap import indent
 
 import pytest
 
+from ha.control.run_directory import copy_inputs
 from ha.model.balancer import Config, haproxy, keepalived, vrrp
 from ha.spec.kubernetes.front_files import front_notes, keepalived_files
 from ha.spec.kubernetes.haproxy import read_haproxy
@@ -14,6 +16,8 @@ from ha.spec.kubernetes.keepalived import Track, read_keepalived
 from ha.spec.load import load_topology, scenario
 from ha.spec.problems import SpecError
 from ha.spec.write import dump
+from ha.world.real.external_programs import locate_programs
+from tests.programs import require
 
 _HAPROXY = r"""global
     log theirs.invalid local0
@@ -140,6 +144,7 @@ def test_keepalived_gets_the_settings_but_no_address_or_script() -> None:
         "timeout client soon",
         "retries -1",
         "server b",
+        "server-template b 3-1 b:6443",
         "server b b:6443 chek",
         "server b b:6443 inter 0",
         "server b b:6443 fall",
@@ -213,3 +218,61 @@ def test_peers_with_different_passwords_are_refused(tmp_path: Path) -> None:
 def test_the_global_default_of_verification_is_named_as_left_out() -> None:
     text = (Path(__file__).parents[4] / "topologies" / "haproxy" / "quick-checks.cfg").read_text()
     assert read_haproxy(f"global\n  ssl-server-verify none\n{text}").left_out == [(2, "ssl-server-verify")]
+
+
+@pytest.mark.parametrize("size", ["3", "0-2"])
+def test_a_template_counts_as_its_servers(size: str) -> None:
+    assert len(read_haproxy(f"listen api\nserver-template a {size} a:6443\n").servers) == 3
+
+
+@pytest.mark.parametrize(
+    ("line", "check", "named"),
+    [
+        ("http-check expect status 200", ("http", "/healthz"), []),
+        ("http-check expect status 401", ("http", "/version"), [3]),
+        ("option tcp-check", ("tls", "/healthz"), [2]),
+    ],
+)
+def test_a_check_that_does_not_run_as_written_is_named(line: str, check: tuple[str, str], named: list[int]) -> None:
+    file = read_haproxy(f"listen api\noption httpchk GET /healthz\n{line}\nserver a a:6443 check check-ssl\n")
+    assert (file.servers[0].check, file.check_path) == check
+    assert file.check_statuses[0][0] == 200
+    assert [one.line for one in file.left_out] == named
+
+
+@pytest.mark.parametrize(("line", "pins"), [("balance source", True), ("stick on src", True), ("balance", False)])
+def test_a_choice_by_address_is_named(tmp_path: Path, line: str, *, pins: bool) -> None:
+    path = _topology(tmp_path)
+    (tmp_path / "h.cfg").write_text(_HAPROXY + line)
+    assert any("one address" in note for note in front_notes(load_topology(path))) == pins
+
+
+@pytest.mark.parametrize(
+    ("line", "number"), [("hash-type odd", 3), ("server b b:1 error-limit 0", 3), ("stick on src", 2)]
+)
+def test_a_line_that_haproxy_rejects_is_reported_before_the_start(tmp_path: Path, line: str, number: int) -> None:
+    require("haproxy")
+    path = _topology(tmp_path)
+    assert not _THEIRS.search(str(list(read_haproxy(_HAPROXY).trial_lines())))
+    assert locate_programs(load_topology(path, load_balancer="haproxy"), path).load_balancer.binary
+    (tmp_path / "h.cfg").write_text(f"\nlisten api\n{line}\nserver a a:6443\n")
+    with pytest.raises(SpecError, match=f"line {number}:"):
+        locate_programs(load_topology(path, load_balancer="haproxy"), path)
+
+
+def test_inline_passwords_are_not_stored(tmp_path: Path) -> None:
+    path = _topology(tmp_path)
+    inline = "\n  config: |\n\n" + indent(_HAPROXY, "    ")
+    path.write_text(path.read_text().replace("{config: h.cfg}", inline) + "description: a basic cluster\n")
+    copy_inputs(tmp_path, [path])
+    stored = (tmp_path / "inputs" / "t.yaml").read_text()
+    assert "s3cret" not in stored + dump(scenario(path))
+    assert "a basic cluster" in stored
+
+
+def test_a_router_is_not_its_own_peer() -> None:
+    assert read_keepalived(_KEEPALIVED.replace("{ 192.0.2.2 }", "{\n192.0.2.1\n192.0.2.2\n}")).peers == 1
+
+
+def test_a_weight_that_cannot_change_the_priority_is_named() -> None:
+    assert 23 in [one.line for one in read_keepalived(_KEEPALIVED.replace("150", "255")).left_out]
