@@ -33,7 +33,7 @@ from ha.world.real.requirements import require_faults
 
 
 def run(arguments: argparse.Namespace) -> int:
-    loaded = load_scenario(arguments.file, arguments.chaos)
+    loaded = load_scenario(arguments.file, arguments.chaos, world=arguments.world)
     spec = _with_options(loaded, arguments)
     first_seed = spec.seed if spec.seed is not None else randbelow(2**31)
     if spec.world == "real" and not arguments.cluster:  # workers find their own programs

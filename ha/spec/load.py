@@ -105,14 +105,17 @@ def scenario(path: Path | str, chaos: Path | str | None = None) -> Scenario:
     return load_scenario(path, chaos).scenario
 
 
-def load_scenario(path: Path | str, chaos: Path | str | None = None) -> LoadedScenario:
+def load_scenario(
+    path: Path | str, chaos: Path | str | None = None, *, world: WorldName | None = None
+) -> LoadedScenario:
     """Load what to run, from files or by name: a Topology, an Experiment or a Scenario. Raises SpecError.
 
     `chaos` is an Experiment that replaces the one of the Scenario. A Topology alone gets the default experiment: kill
     the node of the etcd leader or, if the loss of one member loses the quorum, kill and restart all nodes. An
     Experiment alone runs on the first of its topologies. A System has its own experiment.
+    `world`: the one that the caller will pass to `override`.
     """
-    files = _Files()
+    files = _Files(world=world, is_topology_given=chaos is not None)
     given, experiment = _load_both(files, path, chaos)
     has_own = given.inline_experiment or given.experiment_file
     if isinstance(given.spec, Topology) and (experiment or not has_own):
@@ -221,9 +224,11 @@ def _combine(given: Document, topology_part: Part, experiment_part: Part) -> Loa
 
 
 class _Files:
-    """Loads files, each of them once."""
+    """Loads files, each of them once. The arguments describe what the command line replaces in them."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, world: WorldName | None = None, is_topology_given: bool = False) -> None:
+        self.world = world
+        self.is_topology_given = is_topology_given
         self._documents: dict[Path, Document] = {}
 
     def load(self, path: Path, chain: tuple[Path, ...] = ()) -> Document:
@@ -333,7 +338,7 @@ class _FileLoader:
         report = self._problems.within(ROOT)
         for i, name in enumerate(experiment.topologies):
             topology = self._reference(name, Topology, f"topologies[{i}]")
-            if topology is not None:
+            if topology is not None and not self._files.is_topology_given:
                 rules.combination(topology, experiment, report)
         return self._with_paths(experiment, ROOT)
 
@@ -364,7 +369,7 @@ class _FileLoader:
             experiment: Experiment | None = self._inline_experiment
         else:
             experiment = self._reference(file.experiment, Experiment, "experiment")
-        rules.scenario(file, self._problems.report)
+        rules.scenario(msgspec.structs.replace(file, world=self._files.world or file.world), self._problems.report)
         if topology is not None and file.world == "sim":
             rules.simulated(topology, self._problems.report, "topology")
         if topology is None or experiment is None:

@@ -267,3 +267,20 @@ def test_a_topology_is_checked_with_the_given_engine_and_world(write) -> None:
         assert places(caught.value) == [place]
     with pytest.raises(SpecError, match="is an Experiment; allowed: a Topology or a Scenario"):
         load_topology(resolve("kill-worker"))
+
+
+def test_an_experiment_must_fit_only_the_topology_that_is_given_with_it(write) -> None:
+    path = write("e.yaml", EXPERIMENT.replace("select: control-plane, take: one", "select: control-plane-5"))
+    assert scenario("stacked-5", path).experiment.faults[0].target.select == "control-plane-5"
+    for arguments in ([path], ["stacked-3", path]):
+        with pytest.raises(SpecError, match="control-plane-5"):
+            scenario(*arguments)
+
+
+def test_the_world_of_the_command_line_admits_a_mutant(write) -> None:
+    path = write("s.yaml", SCENARIO + "mutant: vote-twice\n")
+    loaded = load_scenario(path, world="sim")
+    check_overridden(override(loaded.scenario, world="sim"), loaded)
+    with pytest.raises(SpecError) as caught:
+        load_scenario(path)
+    assert places(caught.value) == [("s.yaml", "mutant")]
