@@ -29,8 +29,6 @@ _CATCH_UP_SILENT_S = 5.0
 """The same for a watch without progress notifications (of the real etcd), which does not show that it is up to date."""
 _ALL_KEYS = Interest(key="a", range_end="{")
 """All keys that clients of etcd write. Each begins with the name of its workload."""
-_STORE_WORKLOADS = [name for name, kind in WORKLOADS.items() if "write" in kind.operations and not kind.api]
-_API_WORKLOADS = [name for name, kind in WORKLOADS.items() if "write" in kind.operations and kind.api]
 _API = "API"
 
 
@@ -69,7 +67,7 @@ class Watch(Driver):
     def _watcher(self, number: int) -> Watcher:
         """Return one watcher. The servers take turns, and a server gets another interest in each round."""
         context = self._context
-        servers = [*context.members, ANY_MEMBER, *([_API] if self._names(*_API_WORKLOADS) else [])]
+        servers = [*context.members, ANY_MEMBER, *([_API] if self._writers(api=True) else [])]
         round_, place = divmod(number, len(servers))
         server = servers[place]
         if server == _API:
@@ -81,8 +79,8 @@ class Watch(Driver):
 
     def _interests(self) -> list[Interest]:
         """Return what to watch in etcd: the keys of its own clients, and the objects of API clients."""
-        of_api = [replace(objects(None), prev_kv=True)] if self._names(*_API_WORKLOADS) else []
-        of_store = self._names(*_STORE_WORKLOADS)
+        of_api = [replace(objects(None), prev_kv=True)] if self._writers(api=True) else []
+        of_store = self._writers(api=False)
         if not of_store:
             return of_api
         return [
@@ -92,6 +90,12 @@ class Watch(Driver):
             Interest(key=f"{of_store[0]}/0", prev_kv=True),
             replace(_ALL_KEYS, prev_kv=True, filters=["NOPUT"]),
         ]
+
+    def _writers(self, *, api: bool) -> list[str]:
+        """Return the names of the workloads that write through the API, or else directly to etcd."""
+        return self._names(
+            *(name for name, kind in WORKLOADS.items() if "write" in kind.operations and kind.api == api)
+        )
 
     def _names(self, *types: WorkloadType) -> list[str]:
         """Return the names of all workloads of these types."""

@@ -8,12 +8,14 @@ from pathlib import Path
 import pytest
 
 from ha.cluster.system import KUBERNETES
+from ha.cluster.workloads.drivers import DRIVERS
 from ha.experiment.simulation import run_scenario
 from ha.history.jsonl import decode_watches
 from ha.history.result import Run
 from ha.history.watch import WatchBegun, WatchEnded, WatchMessage, WatchRecord
 from ha.spec import Experiment, Fault, Scenario, Target, Workload
 from ha.spec.load import load_topology
+from ha.spec.workload_kinds import WORKLOADS
 
 
 def run(
@@ -91,6 +93,16 @@ def test_every_watcher_reaches_the_last_revision(store: tuple[Run, list[WatchRec
         last = mine[-1]
         assert isinstance(last, WatchEnded)
         assert (last.reason, last.owed > 100) == ("stopped", True)
+
+
+def test_a_new_workload_that_writes_is_watched(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(WORKLOADS, "new", WORKLOADS["create"])
+    monkeypatch.setitem(DRIVERS, "new", DRIVERS["create"])
+    fault = Fault(fault="pause", target=Target(select="etcd-leader"), at_s=3.0, for_s=0.1)
+    result = run(tmp_path, "single-node", Workload(type="new", clients=1, rate_per_s=5.0), fault)[0].result
+    assert result.verdict == "pass", result.reason
+    assert "API" in result.watches
+    assert all(one.events >= result.operations["write"].ok > 0 for one in result.watches.values())
 
 
 def test_watchers_have_different_interests(store: tuple[Run, list[WatchRecord]]) -> None:
