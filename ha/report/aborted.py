@@ -8,6 +8,7 @@ from pathlib import Path
 from ha.experiment import environment
 from ha.history.result import Checks, OperationCounts, Result
 from ha.spec import Scenario
+from ha.spec.custom.system import SystemRecord
 
 
 def aborted_result(spec: Scenario, reason: str, *, seed: int, directory: Path, repeat: str) -> Result:
@@ -30,7 +31,7 @@ def aborted_result(spec: Scenario, reason: str, *, seed: int, directory: Path, r
         engine=spec.topology.etcd.engine,
         timings=spec.topology.timings_name,
         timings_s={},
-        system=spec.topology.rules.record(),
+        system=SystemRecord.of(spec.topology),
         other_system=spec.topology.other_system,
         seed=seed,
         started=f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",

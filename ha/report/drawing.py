@@ -1,4 +1,4 @@
-"""Draw the cluster: the components of each node, who connects to whom, and which nodes were hit.
+"""Draws a cluster with its nodes, components and connections, and marks the nodes that faults hit.
 
 There are two drawings, for wide and for narrow pages, because the text of a scaled drawing is unreadable. The style
 sheet shows the one that fits. Nodes are grouped by role, so that one arrow between two groups replaces nine
