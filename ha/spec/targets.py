@@ -66,7 +66,7 @@ class _PlannedNode(NamedTuple):
 class Targets:
     """Interprets `select`, the name of a selector or of a node, in one cluster. `nodes` are by name."""
 
-    def __init__(self, nodes: Mapping[str, Node], selectors: Mapping[str, Selector] = {"all": Selector()}) -> None:
+    def __init__(self, nodes: Mapping[str, Node], selectors: Mapping[str, Selector]) -> None:
         self.nodes = nodes
         self.selectors = selectors
 
