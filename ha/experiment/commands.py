@@ -216,7 +216,8 @@ class _Command:
             directory=str(private / "sandbox"),
             hidden=hidden,
             programs={path: str(private / "bin" / name) for path, name in names.items()},
-            writable=[*needed, *_TEMPORARY, gettempdir(), *(env[name] for name in ("HOME", "DATA") if name in env)],
+            writable=[*needed, *_TEMPORARY, gettempdir(), *filter(None, [env.get("DATA")])],
+            home=env.get("HOME", "/"),
             endangered=find_endangered([self._call.step.run or ""]),
         )
 

@@ -35,9 +35,17 @@ def scratch_places(env: Mapping[str, str]) -> set[str]:
     return {"/", "/mnt", "/tmp", "/var/tmp", os.path.realpath(env.get("HOME", "/"))} - {env["HERE"]}  # noqa: S108
 
 
+def personal_places(home: str) -> list[str]:
+    """Return more `READ_ONLY` for such a runbook: ``~/.bashrc`` and ``/backup`` mean those of the node."""
+    tops = [
+        one for one in Path("/").iterdir() if one.name not in ("dev", "proc", "sys", "tmp") and not one.is_symlink()
+    ]
+    return [str(one) for one in (*tops, Path(home).resolve()) if one != one.parent]
+
+
 def is_of_node(path: Path) -> bool:
     """Report whether the host's entry is left out of a directory of the node. Runbooks move ``/tmp/*.yaml``."""
-    return path.suffix == ".yaml" or path.match("/var/lib/etcd*") or path.match("/etc/kubernetes*")
+    return any(map(path.match, ("*.yaml", ".kube", "/var/lib/etcd*", "/etc/kubernetes*")))
 
 
 def names_node_files(command: str, here: str) -> bool:

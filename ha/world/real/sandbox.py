@@ -27,7 +27,15 @@ import msgspec
 
 from ha.spec.problems import Problem, SpecError
 from ha.world.real import linux
-from ha.world.real.host_files import MANAGERS, NODE_PATHS, READ_ONLY, find_files, find_programs, is_of_node
+from ha.world.real.host_files import (
+    MANAGERS,
+    NODE_PATHS,
+    READ_ONLY,
+    find_files,
+    find_programs,
+    is_of_node,
+    personal_places,
+)
 from ha.world.real.lifeline import die_with_parent
 from ha.world.real.namespaces import syscalls
 from ha.world.real.namespaces.refusals import NamespacesRefusedError, advise
@@ -49,6 +57,8 @@ class Sandbox(msgspec.Struct, frozen=True, kw_only=True):
     """See `find_endangered`."""
     places: dict[str, str] = {}
     """The directory of the node that covers each of these directories."""
+    home: str = "/"
+    """It is writable too, unless the node covers the root. Then only its cache is."""
 
     def enter(self) -> bool:
         """Move this process inside, before any thread starts. Raises NamespacesRefusedError and OSError.
@@ -64,7 +74,10 @@ class Sandbox(msgspec.Struct, frozen=True, kw_only=True):
             return False
         finally:
             die_with_parent(parent)  # a change of credentials resets it
-        _protect_system({Path(one).resolve() for one in self.writable})
+        if "/" in self.places:
+            _protect([*READ_ONLY, *personal_places(self.home)], [*self.writable, f"{self.home}/.cache"])
+        else:
+            _protect(READ_ONLY, [*self.writable, self.home])
         syscalls.mount_tmpfs(own)
         (own / "loop").symlink_to("loop")
         os.mknod(own / "socket", stat.S_IFSOCK)  # it can be neither opened nor connected to
@@ -134,10 +147,10 @@ def _refusal(endangered: Iterable[str], code: int | None) -> NamespacesRefusedEr
     return NamespacesRefusedError(f"create the namespace that hides its {paths} from `run` steps", advise(code))
 
 
-def _protect_system(writable: Collection[Path]) -> None:
-    """Make `READ_ONLY` read-only, with all mounts below, except for the `writable` directories in there."""
-    roots = {Path(one).resolve() for one in READ_ONLY}
-    kept = {path for path in writable if _is_below(path, roots)}
+def _protect(directories: Iterable[str], writable: Iterable[str]) -> None:
+    """Make directories read-only, with all mounts below, except for the `writable` ones in there."""
+    roots = {Path(one).resolve() for one in directories}
+    kept = {path for one in writable if _is_below(path := Path(one).resolve(), roots)}
     for path in filter(os.path.isdir, sorted(roots | kept)):
         syscalls.bind_mount(path, path)
     for line in Path("/proc/self/mountinfo").read_bytes().splitlines():

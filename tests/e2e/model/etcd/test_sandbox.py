@@ -39,7 +39,7 @@ HARMFUL = {
     "rm /var/lib/other/db": "exit code",
     "ls /var/lib/kubelet/pods || true": "used /var/lib/kubelet",
     "/usr/local/sbin/service docker stop": "docker does not run",
-    "cat ~/.kube/config || rm -f ~/.kube/config": "exit code",
+    "cat ~/.kube/config || rm ~/.kube/config": "exit code",
     'cat "$HERE/host/admin.conf"': "exit code",
     f"{CONNECT} /run/docker.sock || {CONNECT} /run/systemd/private": "exit code",
 }
@@ -52,6 +52,7 @@ mkdir /var/lib/etcd-from-backup
 rm -rf /var/lib/etcd/member
 mv /var/lib/etcd.old /var/lib/etcd
 mv ~/etcd.yaml /etc/kubernetes/manifests
+mkdir -p ~/.kube; echo node >~/.kube/config
 """
 """In namespaces, the commands of `MEANT_FOR_THE_NODE` work."""
 HARMLESS = 'sudo service etcd restart; test -e ~/.kube/config; echo kept >"$HERE/written"'
