@@ -123,13 +123,18 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
         return f"{text.percent(self.share)} {effect} {self.degradation_lasts}"
 
     @property
+    def has_outage(self) -> bool:
+        """Whether the median outage is more than a gap between the successes of a degradation."""
+        window = self.longest_degradation
+        return self.median_s > (min(1.0, _GAP_SHARE * window.length_s) if window else 0.0)
+
+    @property
     def brief(self) -> list[str]:
         """The outage and the degradation in few words. Of the range, only rounds that needed the repair."""
         if not self.survives:
             return list(filter(None, [self.summary, self.degradation]))
-        window = self.longest_degradation
-        is_shown = self.median_s > (min(1.0, _GAP_SHARE * window.length_s) if window else 0.0)
-        parts = [f"down for {_rounded(self.median_s)}" if is_shown else "", self.degradation, self.single_client]
+        outage = f"down for {_rounded(self.median_s)}" if self.has_outage else ""
+        parts = [outage, self.degradation, self.single_client]
         shown = list(filter(None, parts)) or [self.summary]
         return [*shown, self.spread] if any(outage.until_repair for outage in self.outages) else shown
 

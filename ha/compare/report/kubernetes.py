@@ -10,7 +10,7 @@ from ha.compare.report.comparison import is_real, machines, timings_note
 from ha.compare.report.statements import STATEMENTS
 from ha.compare.report.yearly import years
 from ha.compare.systems import Wording
-from ha.history.comparison import KEPT_WRITE, ComparedTopology, ComparisonResult
+from ha.history.comparison import KEPT_WRITE, ComparedRow, ComparedTopology, ComparisonResult
 from ha.report import text
 from ha.spec.override import REAL_RATE_PER_S_MAX
 from ha.spec.timings import PRESETS
@@ -115,11 +115,13 @@ def _between_equals(result: ComparisonResult, first: ComparedTopology, second: C
 
 def _weakness(result: ComparisonResult, topology: ComparedTopology, other: ComparedTopology) -> str:
     """Describe the worst degradation that is clearly shorter on the other topology. Empty if there is none."""
-    worst = max(_degraded_only_on(result, topology, other), key=_degraded_s, default=None)
-    if worst is None:
+    rows = _degraded_only_on(result, topology, other)
+    row = max(rows, key=lambda one: _degraded_s(cell(result, one, topology.name)), default=None)
+    if row is None:
         return ""
-    share = text.percent(worst.share)
-    return f"on {topology.name}, one faulty machine can disrupt {share} of writes {worst.degradation_lasts}"
+    worst = cell(result, row, topology.name)
+    cost = f"{text.percent(worst.share)} of writes {worst.degradation_lasts}"
+    return f'on {topology.name}, "{row.title}" disrupts {cost}'
 
 
 def _degraded_s(found: Cell) -> float:
@@ -128,14 +130,16 @@ def _degraded_s(found: Cell) -> float:
     return max(found.median_s, found.longest_degradation.length_s if found.longest_degradation else 0.0)
 
 
-def _degraded_only_on(result: ComparisonResult, topology: ComparedTopology, other: ComparedTopology) -> Iterator[Cell]:
-    """Yield the cells in which one machine degrades writes for clearly longer than on the other topology."""
+def _degraded_only_on(
+    result: ComparisonResult, topology: ComparedTopology, other: ComparedTopology
+) -> Iterator[ComparedRow]:
+    """Yield the failures in which one machine degrades writes for clearly longer than on the other topology."""
     for row in result.rows:
         own, others = cell(result, row, topology.name), cell(result, row, other.name)
         is_single = all(len(run.machines) <= 1 for run in runs(result, topology.name, row.experiments[topology.name]))
         is_comparable = is_single and own.degradation and others.survives
         if is_comparable and _degraded_s(own) > _CLEARLY_LONGER * _degraded_s(others):
-            yield own
+            yield row
 
 
 def _exception(result: ComparisonResult, small: ComparedTopology, large: ComparedTopology) -> str:
@@ -144,9 +148,9 @@ def _exception(result: ComparisonResult, small: ComparedTopology, large: Compare
     titles: dict[str, str] = {}
     for row, own, other in costs:
         if own.until_repair and other.survives:
-            titles.setdefault(row.experiments[small.name], row.title[0].lower() + row.title[1:])
+            titles.setdefault(row.experiments[small.name], f'"{row.title}"')
     if not titles and any(own.is_undecided and own.outages and not other.until_repair for _, own, other in costs):
         return f"Some runs were too short or too busy to show whether {small.name} needs a repair."
     if not titles:
         return f"No measured failure justifies the additional machines of {large.name}."
-    return f"Choose {large.name} only if writes must survive this: {'; '.join(titles.values())}."
+    return f"Choose {large.name} only if writes must survive {' or '.join(titles.values())}."

@@ -110,13 +110,14 @@ def _difference(result: ComparisonResult, row: ComparedRow) -> Markup | None:
     """How much longer writes stop on the second topology, if both recover and the interval excludes zero."""
     key = row.title, result.main_group
     found = next((one for one in result.differences if (one.title, one.group) == key), None)
-    both_survive = all(cell(result, row, topology.name).survives for topology in result.topologies)
-    if found is None or not both_survive or found.low_s <= 0 <= found.high_s:
+    costs = [cell(result, row, topology.name) for topology in result.topologies]
+    is_comparable = all(one.survives for one in costs) and any(one.has_outage for one in costs)
+    if found is None or not is_comparable or found.low_s <= 0 <= found.high_s:
         return None
     low_s, high_s = sorted((abs(found.low_s), abs(found.high_s)))
     comparative = "longer" if found.median_s > 0 else "shorter"
     interval = f"{text.seconds(low_s)} to {text.seconds(high_s)}"
-    return el("small", f"{result.topologies[1].name}: {interval} {comparative} (95 % interval)")
+    return el("small", f"{result.topologies[1].name}: down {interval} {comparative} (95 % interval)")
 
 
 def other_groups(result: ComparisonResult) -> Markup | None:

@@ -98,13 +98,13 @@ def test_advice_names_the_failures_that_only_the_larger_topology_survives() -> N
     first, second = advice(result(outages, {"small": 300, "large": 310}))
     assert "small" in first
     assert "large" in second
-    assert "lose two machines" in second
+    assert "Lose two machines" in second
     assert "quorum" not in second
 
 
 def test_failure_without_a_result_is_no_advantage() -> None:
     outages = {"Lose two machines": {"small": outage(3, until_repair=True)}}
-    assert "lose two" not in " ".join(advice(result(outages, {"small": 300, "large": 300})))
+    assert "Lose two" not in " ".join(advice(result(outages, {"small": 300, "large": 300})))
 
 
 def test_advice_does_not_recommend_the_smaller_topology_if_it_is_down_longer() -> None:

@@ -97,6 +97,12 @@ def test_difference_is_shown_only_if_its_interval_excludes_zero() -> None:
     assert words.partition("What else stops")[0].count("95 % interval") == 1
 
 
+def test_gaps_within_a_degradation_get_no_difference() -> None:
+    gap = GroupOutage(longest_s=0.4, until_repair=False, sent=9, failed=3, degraded=[DegradedWindow(0, 45, 9, 3, 0)])
+    runs = [msgspec.structs.replace(run, outages={"write": gap}) for run in RESULT.runs]
+    assert "s longer" not in page(runs=runs).words
+
+
 def test_failures_that_decide_the_choice_are_open() -> None:
     html = comparison_page.render(RESULT)
     opened = re.findall(r'<details open="" class="fault"><summary><b>(.*?)</b>', html)
