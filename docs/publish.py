@@ -37,7 +37,7 @@ from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
 from ha.history.result import Result
 from ha.manual import questions
-from ha.manual.comparison import FRONT, GO_CLIENTS, MEASURED, RECORDED, REMEDIES, REPAIRS, SETTINGS, SIMULATED
+from ha.manual.comparison import FRONT, MEASURED, RECORDED, REMEDIES, REPAIRS, SETTINGS, SIMULATED
 from ha.report import benchmark
 from ha.spec.vocabulary import MutantName
 
@@ -47,7 +47,6 @@ WORK = ROOT / "runs" / "publish"
 RUNS: dict[str, dict[str, object]] = {
     MEASURED: {"programs": "real", "rounds": 3, "full_rounds": 3},
     SIMULATED: {"world": "sim", "timings": "upstream", "rounds": 3, "full_rounds": 3},
-    GO_CLIENTS: {},
     SETTINGS: {},
     FRONT: {},
     REMEDIES: {"rounds": 3},
@@ -70,7 +69,6 @@ RUNS: dict[str, dict[str, object]] = {
 SOURCES = {
     MEASURED: "stacked-or-external",
     SIMULATED: "stacked-or-external",
-    GO_CLIENTS: "go-clients",
     SETTINGS: "front-settings",
     FRONT: "redundant-front",
     REMEDIES: "frozen-member",

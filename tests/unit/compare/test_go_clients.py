@@ -5,6 +5,7 @@ from __future__ import annotations
 from io import StringIO
 from pathlib import Path
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 from rich.console import Console
@@ -20,6 +21,7 @@ from ha.history.comparison import KEPT_WRITE, ComparisonResult, FailureRun, Grou
 from ha.history.result import DegradedWindow, FaultRecord, Window
 from ha.spec.comparison import Settling
 from ha.spec.load import load, load_benchmark
+from ha.spec.problems import SpecError
 from tests.unit.compare.test_comparison import degraded, outage, result
 from tests.unit.compare.test_outages import failing_third, request
 
@@ -80,6 +82,10 @@ def test_advice_follows_the_clients_in_go(small_s: float, large_s: float, winner
     assert advice(equal)[0].startswith(f"Choose {winner}:")
 
 
+def test_advice_names_the_failure_of_its_figure() -> None:
+    assert 'on large, "kill-etcd-leader" disrupts' in advice(_compared(3, 98))[0]
+
+
 def test_tables_show_clients_in_go_first() -> None:
     found = _compared(98, 3)
     Console(file=(screen := StringIO()), width=80).print(render(found))
@@ -95,5 +101,13 @@ def test_share_and_length_are_each_a_median() -> None:
     assert Cell(outages=rounds, lengths_s=[0.0]).degradation == "26 % fail for 13 s"
 
 
-def test_fidelity_accepts_the_published_recording() -> None:
-    assert read_recording(load(Path(__file__).parents[3] / "docs/benchmarks/fidelity.yaml")).world == "real"
+def test_fidelity_accepts_fewer_failures_only_without_clients_in_go(tmp_path: Path) -> None:
+    spec = load(Path(__file__).parents[3] / "docs/benchmarks/fidelity.yaml")
+    published, file = read_recording(spec), tmp_path / "comparison.json"
+    spec, fewer = replace(spec, recorded_file=str(file)), replace(published, rows=published.rows[:4])
+    older = replace(fewer, runs=[replace(run, outages={"write": run.outages["write"]}) for run in fewer.runs])
+    file.write_bytes(msgspec.json.encode(older))
+    assert read_recording(spec) == older
+    file.write_bytes(msgspec.json.encode(fewer))
+    with pytest.raises(SpecError, match="lacks these failures"):
+        read_recording(spec)

@@ -6,7 +6,7 @@ from ha.manual.benchmarks import METHODS, wins
 
 def test_page_has_every_benchmark_of_the_catalogue() -> None:
     names = {file.stem for file in (Path(__file__).parents[3] / "benchmarks").glob("*.yaml")}
-    fronts = {"redundant-front", "front-settings", "go-clients"}
+    fronts = {"redundant-front", "front-settings"}
     assert {*METHODS, "stacked-or-external", "frozen-member", "cost-of-repair", *fronts} == names
 
 
