@@ -21,6 +21,7 @@ from ha.experiment import simulation
 from ha.history.comparison import ComparedTopology, FailureRun, Reliability
 from ha.spec import Expect, Topology, Workload, load
 from ha.spec.comparison import Comparison
+from ha.spec.kubernetes.front_files import haproxy_file
 from ha.spec.override import override, scale_times
 
 _BENCHMARK = "stacked-or-external"
@@ -53,7 +54,9 @@ class KubernetesPlan(Plan):
         return [_reliability(one, group) for one in topologies for group in _GROUPS]
 
     def describe(self, topology: Topology, source: str) -> ComparedTopology:
-        return msgspec.structs.replace(super().describe(topology, source), etcd=topology.etcd.topology)
+        described, file = super().describe(topology, source), haproxy_file(topology)
+        uses_one_server = file is not None and file.uses_one_server
+        return msgspec.structs.replace(described, etcd=topology.etcd.topology, uses_one_server=uses_one_server)
 
 
 def _simulate(topologies: Sequence[Topology], jobs: int) -> Figures:

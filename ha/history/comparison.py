@@ -144,6 +144,8 @@ class ComparedTopology(msgspec.Struct, frozen=True, kw_only=True):
     """As in `Topology`."""
     placement: str = "dedicated"
     """Of the load balancer. See `ha.spec.kubernetes.engine_fields.LoadBalancer`."""
+    uses_one_server: bool = False
+    """Whether the load balancer sends all clients to one API server, so that a fault hits all or none."""
 
     @property
     def system_name(self) -> str:

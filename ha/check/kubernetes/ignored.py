@@ -15,7 +15,7 @@ from ha.spec import Scenario, Target, Topology
 from ha.spec.faults import OF_PROCESSES
 from ha.spec.kubernetes.engines import engine_of
 from ha.spec.kubernetes.flags import flag_notes, is_unsafe, unapplied_flags
-from ha.spec.kubernetes.front_files import front_notes
+from ha.spec.kubernetes.front_files import front_notes, haproxy_file
 from ha.spec.sites import SITE, site_of
 from ha.spec.timings import own_values
 from ha.spec.vocabulary import CLIENTS
@@ -43,10 +43,19 @@ def check_ignored(run: RecordedRun) -> Iterator[CheckResult]:
         reason = f"the embedded programs ignore {_some(unsafe)}; use --real"
     elif has_traffic and any(one.kind == "NetworkPolicy" for one in objects):
         reason = "no NetworkPolicy applies to the requests of the workload service, also with --real"
+    elif _may_spare_all_clients(run.scenario):
+        reason = "balancing by source puts all clients on one API server, so the limits cover only that one"
     if reason:
         yield CheckResult("ignored", "the effect of your configuration", [], reason, notes=notes)
     elif notes:
         yield CheckResult("ignored", "what is not applied is named", [], notes=notes)
+
+
+def _may_spare_all_clients(scenario: Scenario) -> bool:
+    """Report whether limits could hold only because our clients, unlike the user's, share one address."""
+    file, expect = haproxy_file(scenario.topology), scenario.experiment.expect
+    has_limits = bool(expect.unavailability or expect.unavailability_with_virtual_ip or expect.degradation)
+    return file is not None and file.pins_sources and has_limits and scenario.topology.count("control-plane") > 1
 
 
 def _name(obj: IgnoredObject) -> str:

@@ -84,8 +84,11 @@ class KubernetesWording(Wording):
         return [topology.source or topology.name, *given]
 
     def advice(self) -> list[str]:
-        """Which of two topologies to choose by default, and when to choose the other. Empty unless there are two."""
+        """Which of two topologies to choose by default, and when to choose the other."""
         result = self.result
+        if names := [one.name for one in result.topologies if one.uses_one_server]:
+            where = text.enumeration(names, "and")
+            return [f"No advice: on {where}, all clients use one API server, which a fault hits or misses by chance."]
         if len(result.topologies) != 2 or result.interrupted or (result.repairs and not result.rows):
             return []
         small, large = sorted(result.topologies, key=lambda one: one.control_machines)

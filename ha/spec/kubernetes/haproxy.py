@@ -80,6 +80,12 @@ class HaproxyFile(msgspec.Struct, kw_only=True):
         return self.balance == "source" or "stick on src" in self.line_numbers
 
     @property
+    def uses_one_server(self) -> bool:
+        """Whether the clients of one address all get the same of several servers."""
+        active = sum(bool(one.weight) and not one.is_backup for one in self.servers)
+        return len(self.servers) > 1 and (self.pins_sources or self.balance == "first" or active == 1)
+
+    @property
     def idle_timeout_s(self) -> float | None:
         sides = [self.timeouts_s[side] for side in ("client", "server") if self.timeouts_s.get(side)]
         return self.timeouts_s.get("tunnel") or min(sides, default=None)

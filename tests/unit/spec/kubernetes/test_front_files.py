@@ -5,9 +5,14 @@ from __future__ import annotations
 import re
 from pathlib import Path
 from textwrap import indent
+from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
+from ha.check.kubernetes.ignored import check_ignored
+from ha.compare.kubernetes import KubernetesPlan
+from ha.compare.report.comparison import advice
 from ha.control.run_directory import copy_inputs
 from ha.model.balancer import Config, haproxy, keepalived, vrrp
 from ha.spec.kubernetes.front_files import front_notes, keepalived_files
@@ -18,6 +23,7 @@ from ha.spec.problems import SpecError
 from ha.spec.write import dump
 from ha.world.real.external_programs import locate_programs
 from tests.programs import require
+from tests.unit.compare.compared import comparison
 
 _HAPROXY = r"""global
     log theirs.invalid local0
@@ -245,6 +251,24 @@ def test_a_choice_by_address_is_named(tmp_path: Path, line: str, *, pins: bool) 
     path = _topology(tmp_path)
     (tmp_path / "h.cfg").write_text(_HAPROXY + line)
     assert any("one address" in note for note in front_notes(load_topology(path))) == pins
+
+
+@pytest.mark.parametrize(("line", "pins"), [("balance source", True), ("balance roundrobin", False)])
+def test_limits_are_undecided_if_all_clients_share_a_server(tmp_path: Path, line: str, *, pins: bool) -> None:
+    path = _topology(tmp_path)
+    (tmp_path / "h.cfg").write_text(_HAPROXY + line)
+    spec = replace(scenario("kill-etcd-leader"), topology=load_topology(path))
+    (found,) = check_ignored(SimpleNamespace(scenario=spec, events=[]))
+    assert bool(found.inconclusive_reason) == pins
+
+
+@pytest.mark.parametrize("ending", ["", " backup", "\nbalance first", "\nbalance source"])
+def test_luck_wins_no_comparison(tmp_path: Path, ending: str) -> None:
+    path = _topology(tmp_path)
+    (tmp_path / "h.cfg").write_text(f"{_HAPROXY}server b b:6443 check{ending}")
+    found, mine = comparison(), replace(KubernetesPlan().describe(load_topology(path), ""), name="stacked-3")
+    first = advice(replace(found, topologies=[mine, found.topologies[1]]))[0]
+    assert first.startswith("No advice" if ending else "Choose")
 
 
 @pytest.mark.parametrize(
