@@ -7,7 +7,8 @@
     uv run python docs/publish.py real --from runs/DIR  # a comparison that has run already
 
 After Ctrl-C, the same command continues, unless the code has changed. ``--from`` publishes the complete rounds of an
-interrupted comparison. `fidelity` reads the published comparison `real`.
+interrupted comparison. `fidelity` reads the published comparison `real`. Its directory ``simulated`` can be
+published as `default-timings`.
 
 A published run is a benchmark of the catalogue with the changes in `RUNS`, which bound its time. The changed file is
 published with the result, so that ``ha bench`` can repeat it. Paths of this machine are left out.
@@ -47,7 +48,13 @@ WORK = ROOT / "runs" / "publish"
 RUNS: dict[str, dict[str, object]] = {
     MEASURED: {"programs": "real", "rounds": 3, "full_rounds": 3},
     SIMULATED: {"world": "sim", "timings": "upstream", "rounds": 3, "full_rounds": 3},
-    SETTINGS: {},
+    SETTINGS: {
+        "rounds": 1,
+        "failures": [
+            {"title": "Freeze an etcd follower's machine", "experiment": "freeze-follower"},
+            {"title": "Cut a follower from its peers", "experiment": "cut-follower-from-peers"},
+        ],
+    },
     FRONT: {},
     REMEDIES: {"rounds": 3},
     REPAIRS: {"world": "sim", "timings": "fast", "rounds": 1},
@@ -159,6 +166,8 @@ def publish_comparison(name: str, run: Path) -> None:
     write_file(name, ROOT / file, rounds=result.rounds, full_rounds=full_rounds)
     result = msgspec.structs.replace(
         result,
+        # The commands of the report run in the root of the checkout.
+        topologies=[msgspec.structs.replace(one, source=one.source.replace("../", "")) for one in result.topologies],
         runs=[msgspec.structs.replace(one, directory="") for one in result.runs],
         # A resumed comparison has only the duration of its last part.
         duration_s=max(result.duration_s, sum(one.took_s for one in result.runs if result.world == "real")),

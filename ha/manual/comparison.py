@@ -123,7 +123,8 @@ def _page(measured: ComparisonResult, simulated: ComparisonResult, remedies: Com
             SETTINGS,
             "Settings of the load balancer",
             "Three changes to stacked-3, each alone: `on-marked-down shutdown-sessions`, quicker health checks, and\n"
-            "`--goaway-chance` on the API servers. `topologies/haproxy/quick-shutdown.cfg` combines the first two.",
+            "`--goaway-chance` on the API servers. quick-shutdown combines the first two.\n"
+            "[Copy its configuration](own-cluster.md#a-configuration-to-copy).",
         ),
         *_section(FRONT, "A second load balancer", "Two load balancers can [share a virtual IP](front.md)."),
         "## The simulation",

@@ -257,7 +257,7 @@ def plain_table(*columns: str, right: int = 0) -> Table:
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, header_style="dim", show_edge=False)
     for i, column in enumerate(columns):
         is_number = i >= len(columns) - right
-        table.add_column(column, justify="right" if is_number else "left", overflow="fold", no_wrap=is_number)
+        table.add_column(Text(column), justify="right" if is_number else "left", overflow="fold", no_wrap=is_number)
     return table
 
 

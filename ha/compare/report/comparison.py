@@ -19,6 +19,8 @@ from ha.report import text
 from ha.report.terminal import plain_table
 
 RESULT, TABLE, REPORT = "comparison.json", "comparison.csv", "report.html"
+_COLUMNS_MAX = 3
+"""So many topologies fit side by side in a terminal."""
 
 
 def report_file(run: FailureRun) -> str:
@@ -120,9 +122,13 @@ def measured(result: ComparisonResult) -> str:
 
 
 def _table(result: ComparisonResult, group: str) -> Table:
-    table = plain_table("", *(one.name for one in result.topologies))
-    for row in result.rows:
-        table.add_row(Text(row.title), *(Text(_words(result, row, one.name, group)) for one in result.topologies))
+    names = [one.name for one in result.topologies]
+    lines = [["", *names], *([row.title, *(_words(result, row, name, group) for name in names)] for row in result.rows)]
+    if len(names) > max(_COLUMNS_MAX, len(result.rows)):
+        lines = [list(column) for column in zip(*lines, strict=True)]
+    table = plain_table(*lines[0])
+    for line in lines[1:]:
+        table.add_row(*map(Text, line))
     return table
 
 

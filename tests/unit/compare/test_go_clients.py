@@ -95,6 +95,15 @@ def test_tables_show_clients_in_go_first() -> None:
     assert write_groups(result({"Lose one": {"small": outage(1)}}, {})) == ["write"]
 
 
+def test_many_topologies_become_rows() -> None:
+    file = Path(__file__).parents[3] / "docs/comparisons/front-settings/comparison.json"
+    found = msgspec.json.decode(file.read_bytes(), type=ComparisonResult)
+    found = replace(found, rows=[replace(found.rows[0], title="[/b] as text"), *found.rows[1:]])
+    Console(file=(screen := StringIO()), width=80).print(render(found))
+    assert all(f"\n{one.name}  " in screen.getvalue() for one in found.topologies)
+    assert "[/b] as text" in screen.getvalue()
+
+
 def test_share_and_length_are_each_a_median() -> None:
     windows = [DegradedWindow(0, length_s, 100, bad, 0) for length_s, bad in ((11, 26), (13, 22), (15, 30))]
     rounds = [replace(outage(0), degraded=[one]) for one in windows]
