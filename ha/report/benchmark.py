@@ -116,7 +116,7 @@ def _rows(result: BenchmarkResult) -> Table:
     used = _used(result.rows, narrow=True)
     table = plain_table(*(_HEADINGS[i] for i in used), right=len(used) - 2)
     for column in table.columns[1:]:  # on a narrow terminal, words wrap. A number must never be cut
-        column.no_wrap = column.header in ("ours", "reference", "ratio", "unit")
+        column.no_wrap = str(column.header) in ("ours", "reference", "ratio", "unit")
     for row in result.rows:
         sign = _sign(row)
         line: list[Text | str] = [mark(sign[0]) if sign else "", Text(row.name), *_cells(row)]
