@@ -13,6 +13,7 @@ failures:
 - {title: Lose two control planes, experiment: lose-two-control-planes}
 - {title: Freeze an etcd follower's machine, experiment: freeze-follower}
 - {title: Freeze the etcd leader's machine, experiment: pause-etcd-leader}
+- {title: Freeze a control plane, experiment: freeze-control-plane, stacked: freeze-follower}
 - {title: Cut a follower from its peers, experiment: cut-follower-from-peers}
 - {title: A follower's machine goes silent, experiment: silence-follower}
 - {title: Isolate the etcd leader's machine, experiment: isolate-etcd-leader}
@@ -24,6 +25,7 @@ failures:
 - {title: Power cut of all machines, experiment: cold-restart}
 workloads:
 - {type: create, clients: 48, rate: 100}
+- {type: create, connection: kept, clients: 12, rate: 60}
 - {type: register, clients: 12, rate: 25, keys: 10}
 - {type: cached-read, clients: 10, rate: 20}
 - {type: service, rate: 20}
