@@ -29,7 +29,7 @@ def test_each_verdict_has_its_exit_code(verdict: str, code: int) -> None:
 
 
 def test_crash_of_ha_is_not_a_verdict(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    def broken(*_args: object) -> None:
+    def broken(*_args: object, **_options: object) -> None:
         raise ZeroDivisionError("ours")
 
     monkeypatch.setattr(run, "load_scenario", broken)
@@ -38,7 +38,7 @@ def test_crash_of_ha_is_not_a_verdict(monkeypatch: pytest.MonkeyPatch, capsys: p
 
 
 def test_broken_pipe_inside_ha_is_a_crash(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    def broken(*_args: object) -> None:
+    def broken(*_args: object, **_options: object) -> None:
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")
 
     monkeypatch.setattr(run, "load_scenario", broken)
@@ -60,7 +60,7 @@ def test_broken_pipe_inside_ha_is_a_crash(monkeypatch: pytest.MonkeyPatch, capsy
 def test_system_error_is_reported_without_a_traceback(
     error: Exception, says: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def refused(*_args: object) -> None:
+    def refused(*_args: object, **_options: object) -> None:
         raise error
 
     monkeypatch.setattr(run, "load_scenario", refused)
@@ -124,7 +124,7 @@ def test_two_input_files_of_one_name_are_both_copied(tmp_path: Path) -> None:
 
 
 def test_command_error_decides_the_exit_code(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refused(*_args: object) -> None:
+    def refused(*_args: object, **_options: object) -> None:
         raise CommandError("no", errors.BAD_INPUT)
 
     monkeypatch.setattr(run, "load_scenario", refused)

@@ -274,6 +274,7 @@ def test_luck_wins_no_comparison(tmp_path: Path, ending: str) -> None:
 @pytest.mark.parametrize(
     ("line", "number"), [("hash-type odd", 3), ("server b b:1 error-limit 0", 3), ("stick on src", 2)]
 )
+@pytest.mark.program
 def test_a_line_that_haproxy_rejects_is_reported_before_the_start(tmp_path: Path, line: str, number: int) -> None:
     require("haproxy")
     path = _topology(tmp_path)
