@@ -11,7 +11,6 @@ from ha.cluster.ports import ETCD_CLIENT, ETCD_FORCED, ETCD_METRICS, ETCD_PEER
 from ha.cluster.view import MemberStatus, exact_status
 from ha.http import Client
 from ha.model.etcd import member, peer_relay, real_etcd
-from ha.spec.timings import stops_gracefully
 from ha.system.engine import Engine, Launch
 
 if TYPE_CHECKING:
@@ -45,7 +44,6 @@ class Store(Engine["Plan"]):
             reads=etcd.reads,
             snapshot_every=etcd.snapshot_count,
             is_hardened=is_hardened,
-            drains=not is_hardened and stops_gracefully(timings),
             # etcd's ReqTimeout. Its constant of 5 s is one of the timings, so that ``fast`` shortens it too.
             request_timeout_s=None if is_hardened else timings.store_request_timeout + 2 * timings.etcd_election,
         )

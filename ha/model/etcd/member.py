@@ -18,7 +18,6 @@ import msgspec
 import trio
 
 from ha import http
-from ha.http.drain import Drain
 from ha.model import grpc
 from ha.model.etcd import REFUSED, REMOVED, SERVING
 from ha.model.etcd.backup import Backup
@@ -81,8 +80,6 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     """How long a request may wait for consensus. None: 5 s and two election timeouts, as in etcd."""
     is_hardened: bool = True
     """False: react to failures as etcd 3.5 does (`ha.model.raft.replica`). Only for the engine ``pysyncobj``."""
-    drains: bool = False
-    """Whether open watches delay the end after SIGTERM, as in etcd."""
     initial_cluster_state: Literal["new", "existing"] = "new"
     """What an empty disk means. ``existing``: the member was added to a running cluster, and `members` lists it all."""
     force_new_cluster: bool = False
@@ -161,26 +158,10 @@ async def _serve(host: Host, config: Config, report_started: Callable[[], None])
         listener = await host.net.listen(port, tls=config.tls, virtual=config.serves_localhost is True)
         rpc = grpc.server(Rpc(service, gateway).methods, message_bytes=_MESSAGE_BYTES, log=host.log)
         serve_http = partial(http.serve, http2=rpc, log=host.log, wall_clock=host.wall_clock)
-        drain = Drain() if config.drains else None
-        await nursery.start(partial(serve_http, drain=drain), listener, gateway.handle)
-        if drain is not None:
-            nursery.start_soon(host.termination.handle, partial(_shut_down, drain, watches, timing.request_timeout_s))
+        await nursery.start(serve_http, listener, gateway.handle)
         host.log(SERVING, address=address)
         report_started()
         await cluster.publish(config.name, url(address, config.tls))
-
-
-async def _shut_down(drain: Drain, watches: WatchHub, timeout_s: float) -> None:
-    """Refuse clients, and wait for their open requests (etcd's ``Etcd.Close``). Only then does a leader hand over.
-
-    A gRPC client keeps its watch until the timeout. Ours drops it with the first refused request, so it is the watches
-    at the time of the signal that count.
-    """
-    is_watched = len(watches) > 0
-    with trio.move_on_after(timeout_s):
-        await drain.run()
-        if is_watched:
-            await trio.sleep_forever()
 
 
 def _engine(host: Host, config: Config, given: Configuration, machine: EtcdMachine, timing: Timing) -> Engine:

@@ -59,10 +59,10 @@ def test_api_server_serves_during_its_delay_and_is_killed_after_the_grace_period
     assert any("30 s" in note and "kube-apiserver on control-plane-1" in note for note in result.notes)
 
 
-def test_member_waits_for_its_watches_and_exits_by_itself(tmp_path: Path) -> None:
+def test_member_exits_although_it_has_open_watches(tmp_path: Path) -> None:
     result = _restart(tmp_path, "etcd")
     assert _signal(result) == "SIGTERM"
-    assert 7 <= result.faults[0].took_s < 9
+    assert result.faults[0].took_s < 2
     assert not any("etcd on" in note for note in result.notes)
 
 
