@@ -189,6 +189,9 @@ def _check_haproxy_config(executable: str, config: str, file: str) -> Iterator[P
     if done.returncode and (found := re.search(r"\[ALERT].*? : (?:.*?\.cfg:([0-9]+)] ?: )?(.*)", done.stderr)):
         message = f"HAProxy rejects line {numbers[int(found[1] or 1) - 1]}: {found[2]}"
         yield Problem(file=file, field="load_balancer.config", message=message)
+    elif done.returncode:
+        message = f"HAProxy's check exited with {done.returncode}: {done.stderr.strip()}"
+        yield Problem(file=file, field="load_balancer.config", message=message)
 
 
 def _candidates(name: str, version: str | None) -> Iterator[str]:
