@@ -131,7 +131,7 @@ def _body(result: ComparisonResult) -> Markup:
         if result.pairs
         else None,
         section("Failed writes in a year", f"{yearly(result)} {assumptions(result)}", _reliability(result))
-        if result.reliability
+        if yearly(result)
         else None,
         section("Cost without a failure", None, _undisturbed(result)) if result.rows else None,
         None

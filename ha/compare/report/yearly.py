@@ -76,9 +76,9 @@ def parts(result: ComparisonResult) -> list[tuple[str, list[str]]]:
 
 
 def yearly(result: ComparisonResult) -> str:
-    """The yearly figures in sentences."""
+    """The yearly figures in sentences. Empty if chance decided whether a fault hit the clients."""
     found = years(result)
-    if not found:
+    if not found or any(one.uses_one_server for one in result.topologies):
         return ""
     times = text.enumeration([f"{text.long_time(one.cluster_s)} on {name}" for name, one in found.items()], "and")
     least = "" if all(one.is_complete for one in found.values()) else "at least "

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from ha.check.kubernetes.ignored import check_ignored
 from ha.compare.kubernetes import KubernetesPlan
 from ha.compare.report.comparison import advice
+from ha.compare.report.yearly import yearly
 from ha.control.run_directory import copy_inputs
 from ha.model.balancer import Config, haproxy, keepalived, vrrp
 from ha.spec.kubernetes.front_files import front_notes, keepalived_files
@@ -267,8 +268,9 @@ def test_luck_wins_no_comparison(tmp_path: Path, ending: str) -> None:
     path = _topology(tmp_path)
     (tmp_path / "h.cfg").write_text(f"{_HAPROXY}server b b:6443 check{ending}")
     found, mine = comparison(), replace(KubernetesPlan().describe(load_topology(path), ""), name="stacked-3")
-    first = advice(replace(found, topologies=[mine, found.topologies[1]]))[0]
-    assert first.startswith("No advice" if ending else "Choose")
+    found = replace(found, topologies=[mine, found.topologies[1]])
+    assert advice(found)[0].startswith("No advice" if ending else "Choose")
+    assert bool(yearly(found)) != bool(ending)
 
 
 @pytest.mark.parametrize(
