@@ -450,6 +450,10 @@ class World(Protocol):
         """The disk of a process, from outside. Call it again after that process has ended."""
         ...
 
+    async def drop_unsynced(self, node: str) -> int:
+        """Lose what a killed node had written to any `File` without a sync. Returns the number of bytes."""
+        ...
+
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         """Delete all files of one process, or of all processes of a node. They must not be running.
 

@@ -17,6 +17,9 @@ replacements also run in a thread, so that they do not delay heartbeats. A large
 success for lost data. So the file stays broken: every later sync raises the same error until the file is opened again.
 
 **Names.** Creating, renaming or removing a file syncs its directory.
+
+**Power cuts.** Before a file gets data without a sync, a mark next to it records its synced size. The next sync removes
+the mark. It outlives the process, as the page cache does, and `drop_unsynced` cuts the file back to that size.
 """
 
 from __future__ import annotations
@@ -54,6 +57,7 @@ _PART_BYTES = 4 << 20
 """A file is prepared in parts of this size. Small syncs of other files have to wait for one part."""
 TEMPORARY = ".replacing"
 """Suffix of files that are not in place yet."""
+_MARK = f".synced{TEMPORARY}"
 
 
 class DiskFaults:
@@ -138,7 +142,9 @@ class RealFile:
         self._written_bytes = os.fstat(self._fd).st_size
         self._allocated_bytes = self._written_bytes
         self._pending = bytearray()
-        self._must_truncate = self._must_sync = False
+        self._marked_bytes = _read_mark(path)
+        self._must_truncate = False
+        self._must_sync = self._marked_bytes is not None
         self._average_sync_s = 0.0
         self._error: OSError | None = None
         """Of the first write or sync that failed."""
@@ -167,7 +173,14 @@ class RealFile:
         with self._remembered_error():
             if self._pending or self._must_truncate:
                 self._faults.before_write(grows=bool(self._pending))
+                self._mark()
             self._write_all(extend=False)
+
+    def _mark(self) -> None:
+        is_new = self._marked_bytes is None or self._written_bytes < self._marked_bytes
+        if is_new and os.fstat(self._fd).st_nlink:  # after a replacement, the name belongs to another file
+            _mark_of(self._path).write_bytes(b"%d" % self._written_bytes)
+            self._marked_bytes = self._written_bytes
 
     async def sync(self) -> None:
         """After a failure, every later flush and sync raises the same error."""
@@ -178,6 +191,9 @@ class RealFile:
                 is_large = len(self._pending) >= _LARGE_SYNC_BYTES
                 self._write_all(extend=True)
                 self._must_sync = False
+                if self._marked_bytes is not None:
+                    _mark_of(self._path).unlink(missing_ok=True)
+                    self._marked_bytes = None
                 if is_large and self._average_sync_s > _SLOW_SYNC_S:
                     await self._fdatasync_in_thread()
                 else:
@@ -232,6 +248,7 @@ class RealFile:
 
     def rename(self, path: Path) -> None:
         """Replaces an existing file."""
+        _mark_of(path).unlink(missing_ok=True)
         self._path = self._path.replace(path)
 
     def close(self) -> None:
@@ -242,6 +259,8 @@ class RealFile:
         with contextlib.suppress(OSError):
             if self._error is None:
                 self._faults.before_write(grows=bool(self._pending))
+                if self._pending and not self._path.name.endswith(TEMPORARY):
+                    self._mark()
                 self._write_pending(extend=False)
                 os.ftruncate(self._fd, self._written_bytes)
         os.close(self._fd)
@@ -285,6 +304,7 @@ class RealDisk:
 
     def _replace(self, full: Path, temporary: Path, data: bytes) -> None:
         _write_new(temporary, data)
+        _mark_of(full).unlink(missing_ok=True)
         temporary.replace(full)
         _sync_directory(full.parent)
 
@@ -329,6 +349,7 @@ class RealDisk:
             if full.is_dir():
                 remove_tree(full)
             else:
+                _mark_of(full).unlink(missing_ok=True)
                 full.unlink()
         except FileNotFoundError:
             return
@@ -346,6 +367,28 @@ class RealDisk:
         if not pure.parts or pure.is_absolute() or ".." in pure.parts:
             raise ValueError(f"not a path inside the disk: {path!r}")
         return self._root / pure
+
+
+def drop_unsynced(disks: Path) -> int:
+    """Cut the marked files below a directory back to their synced size. Returns the bytes that are lost."""
+    lost_bytes = 0
+    for mark in sorted(disks.rglob(f"*{_MARK}")):
+        path = mark.with_name(mark.name.removesuffix(_MARK))
+        if (synced_bytes := _read_mark(path)) is not None and path.exists():
+            lost_bytes += len(path.read_bytes()[synced_bytes:].rstrip(b"\0"))
+            os.truncate(path, synced_bytes)
+        mark.unlink()
+    return lost_bytes
+
+
+def _mark_of(path: Path) -> Path:
+    return Path(f"{path}{_MARK}")
+
+
+def _read_mark(path: Path) -> int | None:
+    """Return the synced size of a file, or None if it keeps all. A kill may have left the mark empty."""
+    text = _mark_of(path).read_bytes() if _mark_of(path).exists() else b""
+    return int(text) if text else None
 
 
 def _pwrite(fd: int, data: bytes | bytearray | memoryview, offset: int) -> None:

@@ -31,7 +31,7 @@ from ha.world.disturbances import (
     index_in_force,
     require_nodes,
 )
-from ha.world.real.disk import DiskFaults
+from ha.world.real.disk import DiskFaults, drop_unsynced
 from ha.world.real.disk_corruption import FlippedBit, flip_bit, wipe_files
 from ha.world.real.host import WallClock
 from ha.world.real.routes import Routes
@@ -98,6 +98,9 @@ class Disturbances:
         if not effects:
             raise NotAttestedError("undone, but nothing was disturbed meanwhile, so there is no evidence")
         return evidence | effects
+
+    async def drop_unsynced(self, node: str) -> int:
+        return await trio.to_thread.run_sync(drop_unsynced, self._disks / node)
 
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         """See `ha.world.World`."""

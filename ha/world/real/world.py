@@ -261,6 +261,9 @@ class RealWorld:
         except FileNotFoundError:
             return "", position
 
+    async def drop_unsynced(self, node: str) -> int:
+        return await self._disturbances.drop_unsynced(node)
+
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         return await self._disturbances.wipe(node, process=process)
 

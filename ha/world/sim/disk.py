@@ -3,7 +3,7 @@
 A file consists of its durable bytes and a queue of unsynced operations. When the process crashes, all operations
 survive in the page cache. When the power fails, a prefix of them survives; the next append may be torn at any byte and
 followed by zeros, as `ha.world.File` warns. After a failed sync a prefix of the queue is on the disk and the rest is
-lost, because the kernel drops the pages.
+lost, because the kernel drops the pages. The fault power-cut is the worst case: nothing unsynced survives.
 """
 
 from __future__ import annotations
@@ -35,6 +35,8 @@ class _Inode:
         self.pending: list[_Operation] = []
         """Operations in `current` that are not in `durable`."""
         self.flipped: list[FlippedBit] = []
+        self.unsynced: range | None = None
+        """The bytes that were not synced when the power failed, until the disk is used again."""
 
     def apply(self, operation: _Operation) -> None:
         _apply(self.current, operation)
@@ -61,6 +63,9 @@ class _Inode:
             self.apply(last[: random.randrange(len(last))])
 
     def lose_power(self, random: Random) -> None:
+        if self.pending:
+            sizes = [len(self.durable), *(one for one in self.pending if isinstance(one, int))]
+            self.unsynced = range(min(sizes), len(self.current))
         kept = random.randint(0, len(self.pending))
         torn = self.pending[kept] if kept < len(self.pending) else None
         self.sync(kept)
@@ -69,6 +74,14 @@ class _Inode:
             self.durable += bytes(random.choice((0, 0, 1, 7, 512)))
         self.pending.clear()
         self.current[:] = self.durable
+
+    def drop_unsynced(self) -> int:
+        """After `lose_power`, lose what survived by chance. Returns the bytes that both lost."""
+        lost, self.unsynced = self.unsynced, None
+        if lost is None:
+            return 0
+        del self.durable[lost.start :], self.current[lost.start :]
+        return len(lost)
 
 
 def _apply(data: bytearray, operation: _Operation) -> None:
@@ -136,6 +149,8 @@ class SimDisk:
 
     def mount(self) -> ProcessDisk:
         """The disk for a new process. It works until the next `detach`."""
+        for inode in self.files.values():
+            inode.unsynced = None
         return ProcessDisk(self, self._generation)
 
     def inode(self, path: str) -> _Inode:

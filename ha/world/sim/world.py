@@ -412,6 +412,10 @@ class SimWorld:
 
     # -- disturbances ------------------------------------------------------------------------------------------
 
+    async def drop_unsynced(self, node: str) -> int:
+        disks = [disk for (owner, _), disk in self._disks.items() if owner == node]
+        return sum(inode.drop_unsynced() for disk in disks for inode in disk.files.values())
+
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
         await trio.lowlevel.checkpoint()
         require_nodes([node], self._addresses)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from ha.world.real.disk import DiskFaults, RealDisk
+from ha.world.real.disk import DiskFaults, RealDisk, drop_unsynced
 
 
 def failing(number: int) -> Callable[[int], None]:
@@ -359,3 +359,41 @@ async def test_a_failed_flush_stays_failed(tmp_path: Path, monkeypatch) -> None:
     with pytest.raises(OSError, match="an earlier sync failed"):
         await file.sync()
     file.close()
+
+
+@pytest.mark.parametrize(
+    ("then", "kept"),
+    [
+        ("nothing", b"synced"),
+        ("sync", b"synced flushed"),
+        ("sync after a restart", b"synced flushed"),
+        ("truncate", b"syn"),
+        ("replace", b"a longer replacement"),
+        ("publish", b"a longer replacement"),
+    ],
+)
+async def test_a_power_cut_keeps_only_what_was_synced(tmp_path: Path, then: str, kept: bytes) -> None:
+    disk = RealDisk(tmp_path)
+    file = disk.open("log")
+    file.append(b"synced")
+    await file.sync()
+    file.append(b" flushed")
+    file.flush()
+    if then == "sync after a restart":
+        file.close()
+        file = disk.open("log")
+    if then.startswith("sync"):
+        await file.sync()
+    elif then == "truncate":
+        file.truncate(3)
+    elif then == "replace":
+        await disk.replace("log", kept)
+    elif then == "publish":
+        await disk.publish("log", new := await disk.prepare("log", lambda: [kept]))
+        new.close()
+    file.append(b" closed")
+    file.close()
+    assert disk.list() == ["log"]
+    written = disk.read("log")
+    assert drop_unsynced(tmp_path) == len(written) - len(kept)
+    assert (disk.read("log"), names(tmp_path)) == (kept, ["log"])
