@@ -131,6 +131,7 @@ def _required(value: T | None) -> T:
 
 ACTIONS: Mapping[FaultName, Callable[[Occurrence], Sequence[Action]]] = {
     "kill": _kill,
+    "power-cut": _kill,
     "stop": lambda one: [StopAction(victim) for victim in one.victims],
     "pause": lambda one: [PauseAction(victim) for victim in one.victims],
     "restart": lambda one: [RestartAction(victim) for victim in one.victims],

@@ -51,6 +51,11 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
         "the exits of all processes; the time until a single process is restarted",
         optional=("jitter",),
     ),
+    "power-cut": FaultKind(
+        "like `kill` of whole nodes, which also lose what they had not synced",
+        "the exits of all processes; the syncs that were held, and the bytes that each file lost",
+        component=False,
+    ),
     "stop": FaultKind(
         "SIGTERM, and SIGKILL after the grace period. The process or node stays down, as after `systemctl stop`",
         "the exits of all processes, and the new process",
@@ -176,7 +181,7 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     ),
 }
 INSTANT: tuple[FaultName, ...] = tuple(name for name, kind in FAULT_KINDS.items() if kind.instant)
-OF_PROCESSES: tuple[FaultName, ...] = ("kill", "stop", "pause", "restart", "wipe-disk")
+OF_PROCESSES: tuple[FaultName, ...] = ("kill", "power-cut", "stop", "pause", "restart", "wipe-disk")
 """Faults that act on processes from outside."""
 MOMENTS: Mapping[MomentName, LogLine] = {
     "election": LogLine(process="etcd", log="became candidate at term"),

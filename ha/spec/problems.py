@@ -21,7 +21,8 @@ NOTES = logging.getLogger("ha.spec")
 _SYNONYMS = {
     "pause": "freeze frozen hang suspend stall sigstop",
     "partition": "isolate isolation cut cut-off disconnect split split-brain netsplit blackhole block",
-    "kill": "crash sigkill terminate power-off poweroff power-cut pod-kill container-kill",
+    "kill": "crash sigkill terminate power-off poweroff pod-kill container-kill",
+    "power-cut": "power-loss power-failure blackout",
     "stop": "shutdown halt down pod-failure",
     "restart": "reboot sigterm bounce",
     "delay": "latency lag slow slow-network network-delay",

@@ -55,6 +55,7 @@ TimingsName: TypeAlias = Literal[TimingsPreset, "explicit"]
 
 FaultName: TypeAlias = Literal[
     "kill",
+    "power-cut",
     "stop",
     "pause",
     "restart",

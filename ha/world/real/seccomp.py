@@ -8,37 +8,52 @@ import fcntl
 import os
 import platform
 import struct
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import NamedTuple
 
-_NUMBERS = {
-    "x86_64": {
-        "arch": 0xC000003E,
-        "seccomp": 317,
-        "fsync": 74,
-        "fdatasync": 75,
-        "socket": 41,
-        "bind": 49,
-        "connect": 42,
-        "chown": 92,
-        "fchown": 93,
-        "lchown": 94,
-        "fchownat": 260,
-    },
-    "aarch64": {
-        "arch": 0xC00000B7,
-        "seccomp": 277,
-        "fsync": 82,
-        "fdatasync": 83,
-        "socket": 198,
-        "bind": 200,
-        "connect": 203,
-        "fchown": 55,
-        "fchownat": 54,
-    },
-}.get(platform.machine(), {})
-"""The value of ``seccomp_data.arch``, and the numbers of system calls."""
+_TABLE: dict[str, tuple[int, int | None]] = {
+    "arch": (0xC000003E, 0xC00000B7),
+    "seccomp": (317, 277),
+    "socket": (41, 198),
+    "bind": (49, 200),
+    "connect": (42, 203),
+    "chown": (92, None),
+    "fchown": (93, 55),
+    "lchown": (94, None),
+    "fchownat": (260, 54),
+    "fsync": (74, 82),
+    "fdatasync": (75, 83),
+    "sync": (162, 81),
+    "syncfs": (306, 267),
+    "msync": (26, 227),
+    "pwritev2": (328, 287),
+    "io_setup": (206, 0),
+    "io_uring_setup": (425, 425),
+    "open": (2, None),
+    "openat": (257, 56),
+    "openat2": (437, 437),
+    "truncate": (76, 45),
+    "ftruncate": (77, 46),
+    "rename": (82, None),
+    "renameat": (264, 38),
+    "renameat2": (316, 276),
+    "link": (86, None),
+    "linkat": (265, 37),
+    "unlink": (87, None),
+    "unlinkat": (263, 35),
+    "mkdir": (83, None),
+    "mkdirat": (258, 34),
+    "symlink": (88, None),
+    "symlinkat": (266, 36),
+    "arch_prctl": (158, None),
+    "futex": (202, 98),
+    "clock_nanosleep": (230, 115),
+}
+"""The value of ``seccomp_data.arch``, and the numbers of system calls. aarch64 lacks the older calls."""
+_COLUMN = {"x86_64": 0, "aarch64": 1}.get(platform.machine())
+_NUMBERS = {name: n for name, row in _TABLE.items() if _COLUMN is not None and (n := row[_COLUMN]) is not None}
 _NAMES = {number: name for name, number in _NUMBERS.items()}
 _PR_SET_NO_NEW_PRIVS = 38
 _SET_MODE_FILTER = 1
@@ -46,12 +61,17 @@ _NEW_LISTENER = 1 << 3
 _WAIT_KILLABLE_RECV = 1 << 5
 """Signals do not interrupt a suspended call. Before Linux 5.19 they do, and the call is suspended again."""
 _ALLOW, _NOTIFY = 0x7FFF0000, 0x7FC00000
+_LOAD, _IF_EQUAL, _IF_ANY_BIT, _RETURN = 0x20, 0x15, 0x45, 0x06
+"""Instructions of BPF. ``seccomp_data`` has the call's number at 0, the architecture at 4, and the arguments at 16."""
 
 # struct seccomp_notif: id, pid, and nr and args of seccomp_data. struct seccomp_notif_resp: id, val, error, flags.
 _NOTIFICATION = struct.Struct("=QI4xi12x6Q")
 _RESPONSE = struct.Struct("=QqiI")
 _RECEIVE = 3 << 30 | _NOTIFICATION.size << 16 | ord("!") << 8
 _SEND = 3 << 30 | _RESPONSE.size << 16 | ord("!") << 8 | 1
+_SET_FLAGS = 1 << 30 | 8 << 16 | ord("!") << 8 | 4
+_SYNC_WAKE_UP = 1
+"""Caller and listener take turns on one processor, which is several times faster than waking another."""
 _CONTINUE = 1
 """Flag of a response: execute the system call."""
 
@@ -73,27 +93,27 @@ class _Program(ctypes.Structure):
     _fields_ = [("length", ctypes.c_ushort), ("instructions", ctypes.c_char_p)]
 
 
-def intercept(*calls: str) -> int:
-    """Suspend these calls of this process and its children. Returns the descriptor to receive from. Raises OSError."""
+def intercept(*calls: str, **with_bits: Mapping[int, int]) -> int:
+    """Suspend these calls of this thread and its children. Returns the descriptor to receive from. Raises OSError.
+
+    `with_bits`: calls that are suspended only if each of these arguments, by position, has a bit of its mask.
+    """
     if not _NUMBERS:
         raise OSError(errno.ENOSYS, f"no system call numbers for {platform.machine()}")
-    numbers = [_NUMBERS[call] for call in calls if call in _NUMBERS]  # aarch64 lacks the older calls
-    filter_ = b"".join(
-        struct.pack("=HBBI", code, if_true, if_false, value)
-        for code, if_true, if_false, value in (
-            (0x20, 0, 0, 4),  # load seccomp_data.arch
-            (0x15, 0, len(numbers) + 1, _NUMBERS["arch"]),  # if not equal, allow
-            (0x20, 0, 0, 0),  # load seccomp_data.nr
-            *((0x15, len(numbers) - i, 0, number) for i, number in enumerate(numbers)),  # if equal, notify
-            (0x06, 0, 0, _ALLOW),
-            (0x06, 0, 0, _NOTIFY),
-        )
-    )
-    program = _Program(len(filter_) // 8, filter_)
+    code = [(_LOAD, 0, 0, 4), (_IF_EQUAL, 1, 0, _NUMBERS["arch"]), (_RETURN, 0, 0, _ALLOW)]
+    for name in filter(_NUMBERS.__contains__, [*calls, *with_bits]):
+        tests = [(_RETURN, 0, 0, _NOTIFY)]
+        for position, mask in with_bits.get(name, {}).items():
+            tests = [(_LOAD, 0, 0, 16 + 8 * position), (_IF_ANY_BIT, 0, len(tests), mask), *tests]
+        code += [(_LOAD, 0, 0, 0), (_IF_EQUAL, 0, len(tests), _NUMBERS[name]), *tests]
+    code.append((_RETURN, 0, 0, _ALLOW))
+    program = _Program(len(code), b"".join(struct.pack("=HBBI", *instruction) for instruction in code))
     _libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
     for flags in (_NEW_LISTENER | _WAIT_KILLABLE_RECV, _NEW_LISTENER):
         fd = _libc.syscall(_NUMBERS["seccomp"], _SET_MODE_FILTER, flags, ctypes.byref(program))
         if fd >= 0:
+            with suppress(OSError):  # before Linux 6.6
+                fcntl.ioctl(fd, _SET_FLAGS, _SYNC_WAKE_UP)
             return int(fd)
     number = ctypes.get_errno()
     raise OSError(number, f"seccomp(2): {os.strerror(number)}")
