@@ -17,6 +17,16 @@ class PhaseEvent(_Event, frozen=True, tag="phase"):
     phase: str
 
 
+class Wait(msgspec.Struct, frozen=True, kw_only=True):
+    """How long a fault waited for the moment of its `when` or its `until`."""
+
+    moment: str
+    waited_s: float
+    has_come: bool
+    node: str | None = None
+    """Where it came."""
+
+
 class FaultEvent(_Event, frozen=True, tag="fault"):
     """A fault was injected or undone, beginning at `at_s`.
 
@@ -39,6 +49,10 @@ class FaultEvent(_Event, frozen=True, tag="fault"):
     error: str | None = None
     is_permanent: bool = False
     """It is never undone: its nodes are lost."""
+    entry: int | None = None
+    """Its position in the experiment's `faults`. None: it was added during the run, as after a step."""
+    wait: Wait | None = None
+    """For `when` before an injection, or for `until` before an undo."""
 
 
 StepOutcome: TypeAlias = Literal["ok", "refused", "failed", "timeout", "interrupted"]

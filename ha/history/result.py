@@ -11,6 +11,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from ha.history import Event, Operation, Outcome, Rollback
+from ha.history.events import Wait
 from ha.spec import Checker
 from ha.spec.custom.system import SystemRecord as SystemRecord  # noqa: PLC0414  (a part of this schema)
 from ha.spec.model import name_of_system
@@ -255,6 +256,10 @@ class FaultRecord(msgspec.Struct, frozen=True, kw_only=True):
     """Of the single processes that it killed. One that stayed down until all faults were undone may be missing."""
     is_permanent: bool = False
     """It is never undone: its nodes are lost."""
+    entry: int | None = None
+    """Its position in the experiment's `faults`. None: it was added during the run, as after a step."""
+    when: Wait | None = None
+    until: Wait | None = None
 
 
 class Claim(msgspec.Struct, frozen=True, kw_only=True):

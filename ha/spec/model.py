@@ -298,7 +298,11 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
         ),
     ] = None
     duration_s: Annotated[
-        Period, Meta(description="How long the load runs. With steps, it also runs until shortly after the last one.")
+        Period,
+        Meta(
+            description="How long the load runs. With steps, it also runs until shortly after the last one. With a "
+            "chain of faults (`follows`), the limit of the chain."
+        ),
     ] = field(name="duration")
     workloads: Annotated[list[Workload], Meta(min_length=1, description="The clients.")]
     faults: Annotated[list[Fault], Meta(description="The schedule. Empty: measure the undisturbed cluster.")]
@@ -330,6 +334,11 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
             "The stock engine has neither monitors nor rigs."
         ),
     ] = []
+
+    @property
+    def has_chain(self) -> bool:
+        """Whether the load ends with the last fault, so that `duration_s` is only a limit."""
+        return any(fault.follows is not None for fault in self.faults)
 
 
 class Branch(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -11,6 +11,9 @@ from msgspec import Meta, field
 from ha.spec.vocabulary import COMPONENTS, Direction, FaultName, MomentName, Name, Offset, Period, Seconds
 
 FOREVER = "forever"
+WAIT_S, WAIT_AGAIN_S = 15.0, 4.0
+"""The default limits for a moment. MongoDB elects after 10 to 12 s, and a fixed primary is never replaced."""
+_Nth = Annotated[int, Meta(ge=1, le=1_000_000)]
 _PROCESSES = f"{', '.join(COMPONENTS)}, the name of a program, or in a System the name of a role"
 
 
@@ -27,7 +30,7 @@ class Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
             "members, stacked or external. In a System: a node, a role, all, leader, followers, ROLE-leader or "
             "ROLE-followers. After a fault with `for: forever`: lost, and survivors, which are the other nodes of "
             "their roles. In a step also new, the next unused machine, and learner. site:NAME: the nodes of a "
-            "site."
+            "site. In a [chain](../guides/moments.md): trigger, previous, old-leader, old-followers, old-follower-N."
         ),
     ]
     take: Annotated[
@@ -43,11 +46,31 @@ class Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     ] = None
 
 
-class LogLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The moment at which a component logs a certain line."""
+class Moment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """The moment at which a process logs a line (`process` and `log`), or makes a call (`sync` or `rename`)."""
 
-    process: Annotated[str, Meta(description=f"The process, on any node: {_PROCESSES}.", examples=list(COMPONENTS))]
-    log: Annotated[str, Meta(min_length=1, description="A part of the line, such as `became leader`. Case matters.")]
+    process: Annotated[
+        str | None, Meta(description=f"The process that logs, on any node: {_PROCESSES}.", examples=list(COMPONENTS))
+    ] = None
+    log: Annotated[
+        Annotated[str, Meta(min_length=1)] | None,
+        Meta(description="A part of the line, such as `became leader`. Case matters."),
+    ] = None
+    sync: Annotated[_Nth | None, Meta(description="Just before the nth sync of a node of the target.")] = None
+    rename: Annotated[_Nth | None, Meta(description="Just before the nth rename of a node of the target.")] = None
+
+    def __str__(self) -> str:
+        if self.log is not None:
+            return f"{self.process} logs '{self.log}'"
+        return f"sync {self.sync}" if self.sync else f"rename {self.rename}"
+
+
+LogLine = Moment
+"""Its former name."""
+
+
+def is_call(moment: Moment | MomentName | None) -> bool:
+    return isinstance(moment, Moment) and (moment.sync or moment.rename) is not None
 
 
 class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -58,17 +81,43 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     fault: Annotated[FaultName, Meta(description="The fault to inject.")]
     target: Annotated[Target, Meta(description="The nodes or processes to hit.")]
-    at_s: Annotated[
-        Seconds, Meta(description="Time of the first injection. Required, unless `when` or `after_step` is set.")
-    ] = field(name="at", default=0.0)
-    when: Annotated[
-        LogLine | MomentName | None,
+    follows: Annotated[
+        Literal["start", "end"] | None,
         Meta(
-            description="Inject the fault once, at the first such moment after `at`. election: an etcd member becomes "
-            "a candidate. snapshot-sent: a leader begins to send a snapshot to a member that is far behind. LogLine: "
-            "a component logs this line. If the moment does not come, the run is inconclusive."
+            description="Count `at` from the start or the end of the previous fault in the list. The load then ends "
+            "with this chain, and `duration` is its limit."
         ),
     ] = None
+    at_s: Annotated[
+        Seconds, Meta(description="Time of the first injection. Required without `when`, `follows` or `after_step`.")
+    ] = field(name="at", default=0.0)
+    when: Annotated[
+        Moment | MomentName | None,
+        Meta(
+            description="Inject the fault once, at the first such [moment](../guides/moments.md) after `at`. If the "
+            "moment does not come, the fault is missed."
+        ),
+    ] = None
+    within_s: Annotated[
+        Period | None,
+        Meta(
+            description="How long to wait for `when`, and for a leader that the target needs. Default for `when`: "
+            f"{WAIT_S:g}s in a chain, otherwise until the load ends."
+        ),
+    ] = field(name="within", default=None)
+    after_s: Annotated[Period | None, Meta(description="A pause between `when` and the injection.")] = field(
+        name="after", default=None
+    )
+    until: Annotated[
+        Moment | MomentName | None,
+        Meta(
+            description=f"Undo the fault at this moment. `for` is then the limit of the wait. Default: {WAIT_S:g}s, "
+            f"or {WAIT_AGAIN_S:g}s if the run has only waited in vain for this moment so far."
+        ),
+    ] = None
+    linger_s: Annotated[Period | None, Meta(description="How long the fault goes on after `until` came.")] = field(
+        name="linger", default=None
+    )
     for_s: Annotated[
         Period | None,
         Meta(
@@ -135,10 +184,15 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         """Whether it hits the links among the nodes of its target."""
         return self.source == self.target and self.target.take == "all"
 
+    @property
+    def counts_calls(self) -> bool:
+        """Whether the syncs and renames of real programs must be intercepted to time it."""
+        return is_call(self.when) or is_call(self.until)
+
     def occurrences_s(self, load_s: float) -> list[float]:
         """Return the times of all injections within a load of `load_s` seconds."""
-        if self.after_step is not None:
-            return [self.at_s]  # since the end of that step
+        if self.after_step is not None or self.follows is not None:
+            return [self.at_s]  # since that step or fault
         if self.every_s is None:
             return [self.at_s] if self.at_s < load_s else []
         return [self.at_s + i * self.every_s for i in range(ceil((load_s - self.at_s) / self.every_s))]

@@ -100,7 +100,7 @@ StepName: TypeAlias = Literal[
     "disarm-alarm",
     "renew-certificates",
 ]
-MomentName: TypeAlias = Literal["election", "snapshot-sent"]
+MomentName: TypeAlias = Literal["election", "snapshot-sent", "new-leader", "started", "recovered"]
 """Moments at which a fault may begin, apart from log lines."""
 MutantName: TypeAlias = Literal[
     "acknowledge-before-sync",
