@@ -20,6 +20,7 @@ from ha.world.real import linux, seccomp
 from ha.world.real.external_programs import ExternalProgramError, cached_programs, find_program, version_warning
 from ha.world.real.machine_load import MachineLoad, measure_load, measure_syncs_ms
 from ha.world.real.namespaces.probe import probe
+from ha.world.real.requirements import PROBES, fault_refusals
 
 Grade: TypeAlias = Literal["ok", "warning", "missing", "error"]
 """error: no cluster can run · missing: something optional is not installed."""
@@ -50,6 +51,7 @@ def examine(directory: Path) -> list[Finding]:
         _check_loopback(),
         _check_namespaces(),
         _check_seccomp(),
+        *map(_check_fault, PROBES),
         _check_memory(),
         _check_descriptors(),
         _check_disk(directory),
@@ -107,9 +109,16 @@ def _check_namespaces() -> Finding:
 
 def _check_seccomp() -> Finding:
     if (refusal := seccomp.probe()) is not None:
-        advice = "for disk faults on real programs, and commands in Pods; in WSL2, set networkingMode=nat"
+        advice = "for faults of disks and clocks on real programs, and commands in Pods; in WSL2, set networkingMode=nat"
         return Finding(what="seccomp", grade="warning", found=refusal, advice=advice)
     return Finding(what="seccomp", grade="ok", found="system calls can be intercepted")
+
+
+def _check_fault(name: str) -> Finding:
+    if refusal := fault_refusals([name]).get(name):
+        advice = "ha refuses this fault for real programs, and the search leaves it out"
+        return Finding(what=name, grade="warning", found=refusal, advice=advice)
+    return Finding(what=name, grade="ok", found="works on real programs")
 
 
 def _check_memory() -> Finding:

@@ -10,7 +10,7 @@ import ctypes
 import os
 import platform
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 TCP_NOTSENT_LOWAT = 25
@@ -55,6 +55,11 @@ def closing_fd(descriptor: int) -> Iterator[int]:
         yield descriptor
     finally:
         os.close(descriptor)
+
+
+def open_memory(pid: int) -> AbstractContextManager[int]:
+    """Open the memory of a process, for `os.pread` and `os.pwrite`. After its exit they transfer nothing."""
+    return closing_fd(os.open(f"/proc/{pid}/mem", os.O_RDWR | os.O_CLOEXEC))
 
 
 def checked(result: int, call: str = "") -> int:

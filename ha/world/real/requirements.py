@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import cache
 from pathlib import Path
 
@@ -11,12 +11,21 @@ from msgspec.structs import replace
 from ha.spec import Topology
 from ha.spec.problems import Problem, SpecError
 from ha.spec.vocabulary import FaultName
-from ha.world.real import seccomp
+from ha.world.real import seccomp, vdso
 from ha.world.real.external_programs import locate_programs
 from ha.world.real.namespaces.probe import require_namespaces
 from ha.world.real.system_programs import check_executables
 
-_OF_SYNCS = ("slow-disk", "disk-error")
+PROBES: Mapping[str, tuple[Callable[[], str | None], ...]] = {
+    "power-cut": (seccomp.probe,),
+    "torn-write": (seccomp.probe,),
+    "slow-disk": (seccomp.probe,),
+    "disk-error": (seccomp.probe,),
+    "disk-full": (seccomp.probe,),
+    "bit-flip": (),
+    "clock-offset": (seccomp.probe, vdso.probe),
+}
+"""What each fault needs to reach a real program. A probe returns why this machine lacks it, or None."""
 _require_namespaces_once = cache(require_namespaces)
 
 
@@ -36,10 +45,28 @@ def require_programs(topology: Topology, path: Path | str) -> Topology:
     return located
 
 
+def fault_refusals(faults: Iterable[str] = PROBES) -> dict[str, str]:
+    """Return why this machine cannot inject faults into real programs, by name. Those that work are left out."""
+    reasons = {name: next(filter(None, map(_probe_once, PROBES.get(name, ()))), None) for name in faults}
+    return {name: reason for name, reason in reasons.items() if reason}
+
+
+@cache
+def _probe_once(check: Callable[[], str | None]) -> str | None:
+    return check()
+
+
 def require_faults(topology: Topology, faults: Iterable[FaultName], path: Path | str) -> None:
     """Raise SpecError if this machine cannot apply one of the faults to the real programs of a topology."""
-    of_disks = [name for name in faults if name in _OF_SYNCS]
-    if of_disks and topology.rules.has_foreign_store() and (refusal := seccomp.probe()) is not None:
-        message = f"{of_disks[0]} cannot reach a real program on this machine: {refusal}"
-        allowed = "other faults, or a machine that allows a seccomp listener; in WSL2, set networkingMode=nat"
-        raise SpecError([Problem(file=str(path), field="faults", message=message, allowed=allowed)])
+    names = list(faults)
+    if topology.rules.has_foreign_store() and (refusals := fault_refusals(names)):
+        raise SpecError(
+            Problem(
+                file=str(path),
+                field=f"faults[{i}].fault",
+                message=f"{name} cannot reach a real program on this machine: {refusals[name]}",
+                allowed="other faults, or another machine; `ha doctor` lists what works here",
+            )
+            for i, name in enumerate(names)
+            if name in refusals
+        )
