@@ -5,6 +5,7 @@
     uv run python docs/publish.py questions       # docs/questions.json; only simulations
     uv run python docs/publish.py failover scale  # single results
     uv run python docs/publish.py real --from runs/DIR  # a comparison that has run already
+    uv run python docs/publish.py power-cuts --only NATS  # one row of a table of verdicts
 
 After Ctrl-C, the same command continues, unless the code has changed. ``--from`` publishes the complete rounds of an
 interrupted comparison. `fidelity` reads the published comparison `real`. Its directory ``simulated`` can be
@@ -38,7 +39,7 @@ from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
 from ha.history.result import Result
 from ha.manual import questions
-from ha.manual.comparison import FRONT, MEASURED, RECORDED, REMEDIES, REPAIRS, SETTINGS, SIMULATED
+from ha.manual.comparison import FRONT, MEASURED, RECORDED, REMEDIES, REPAIRS, SETTINGS, SIMULATED, provenance
 from ha.report import benchmark
 from ha.spec.vocabulary import MutantName
 
@@ -66,6 +67,8 @@ RUNS: dict[str, dict[str, object]] = {
     "load-balancer": {"rounds": 3},
     "memory": {"rounds": 1},
     "network": {},
+    "power-cut-cost": {},
+    "power-cuts": {},
     "release": {"rounds": 3, "cycles": 1},
     "scale": {"cases": [{"nodes": 100, "pods": 1000}]},
     "simulation": {"rounds": 3},
@@ -91,12 +94,13 @@ def main() -> None:
         "names", nargs="+", choices=[*GROUPS, *RUNS, "questions"], metavar="NAME", help="one of: %(choices)s"
     )
     parser.add_argument("--from", dest="run", type=Path, metavar="DIR", help="the run directory of one comparison")
+    parser.add_argument("--only", action="append", default=[], metavar="CASE", help="keep the other published cases")
     arguments = parser.parse_args()
     names = [name for word in arguments.names for name in GROUPS.get(word, [word])]
     if arguments.run is None:
         WORK.mkdir(parents=True, exist_ok=True)
         # Measure everything first: a changed file would mark the commit of the next result as dirty.
-        runs = {name: run for name in names if name in RUNS and (run := measure(name))}
+        runs = {name: run for name in names if name in RUNS and (run := measure(name, arguments.only))}
         if "questions" in names:
             publish_questions()
     elif len(names) == 1 and names[0] in RECORDED and (arguments.run / comparison.RESULT).exists():
@@ -104,7 +108,10 @@ def main() -> None:
     else:
         parser.error(f"--from needs a directory with {comparison.RESULT}, and one of: {', '.join(RECORDED)}")
     for name, run in runs.items():
-        (publish_comparison if name in RECORDED else publish_benchmark)(name, run)
+        if name in RECORDED:
+            publish_comparison(name, run)
+        else:
+            publish_benchmark(name, run, arguments.only)
     subprocess.run([sys.executable, "-m", "ha.manual"], cwd=ROOT, check=True)
     if missing := [name for name in names if name in RUNS and name not in runs]:
         sys.exit(f"no result: {' '.join(missing)}; see {ROOT / 'runs'}")
@@ -120,11 +127,15 @@ def write_file(name: str, file: Path, **changes: object) -> None:
     file.write_text(yaml.safe_dump(fields, sort_keys=False, default_flow_style=None, width=120), encoding="utf-8")
 
 
-def measure(name: str) -> Path | None:
+def measure(name: str, only: list[str]) -> Path | None:
     """Run one benchmark. Return its directory if it has a complete result, which may miss a target."""
     file, out = WORK / f"{name}.yaml", Path(tempfile.mkdtemp(prefix=f"{name}-", dir=WORK))
-    write_file(name, file)
+    if RUNS[name] or name in SOURCES:
+        write_file(name, file)
+    else:
+        file = ROOT / "benchmarks" / file.name  # its paths are relative to this folder
     command = [sys.executable, "-m", "ha.cli.main", "bench", str(file), "--out", str(out)]
+    command += [f"--only={case}" for case in only]
     before = signal.signal(signal.SIGINT, lambda *_: None)  # the benchmark gets Ctrl-C too, and stops its cluster
     code = subprocess.run(command, cwd=ROOT, check=False).returncode  # noqa: S603
     signal.signal(signal.SIGINT, before)
@@ -177,10 +188,26 @@ def publish_comparison(name: str, run: Path) -> None:
     (ROOT / data).write_bytes(msgspec.json.encode(result) + b"\n")
 
 
-def publish_benchmark(name: str, run: Path) -> None:
+def with_cases(old: BenchmarkResult, new: BenchmarkResult, cases: list[str]) -> BenchmarkResult:
+    """Replace some cases of a table of verdicts, with a note that they come from another run."""
+    rows = list({row.name: row for row in [*old.rows, *new.rows]}.values())
+    cells = list({row[0]: row for row in [*old.tables[0].rows, *new.tables[0].rows]}.values())
+    return msgspec.structs.replace(
+        old,
+        rows=rows,
+        tables=[msgspec.structs.replace(new.tables[0], rows=cells)],
+        notes=[*old.notes, f"From a separate run: {', '.join(cases)}. {provenance(new)}"],
+        targets_met=all(row.met is not False for row in rows),
+        versions=old.versions | new.versions,
+    )
+
+
+def publish_benchmark(name: str, run: Path, only: list[str]) -> None:
     """Copy a result, and the file that produced it, into ``docs``."""
     data = Path("docs", "benchmarks", f"{name}.json")
     result = msgspec.json.decode((run / benchmark.RESULT).read_bytes(), type=BenchmarkResult)
+    if only and (ROOT / data).exists():
+        result = with_cases(msgspec.json.decode((ROOT / data).read_bytes(), type=BenchmarkResult), result, only)
     file = data.with_suffix(".yaml")
     if RUNS[name]:
         write_file(name, ROOT / file)

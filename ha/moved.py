@@ -56,6 +56,7 @@ NAMES = [
     ("ha.report.text", "ha.report.conclusion", "checks expected_violation"),
     ("ha.report.text", "ha.report.finding", "suspect"),
     ("ha.spec.benchmarks", "ha.spec.measures", "MEASURES"),
+    ("ha.spec.benchmarks", "ha.spec.throughput_benchmark", "StoreOperation StoreThroughput ThroughputCase"),
     ("ha.spec.faults", "ha.spec.kubernetes.rules", "check_disks check_real_engines"),
     ("ha.spec.targets", "ha.spec.custom.rules", "system_selectors"),
     ("ha.spec.targets", "ha.spec.kubernetes.targets", "CONTROL_PLANE LEADERS NODE_NAME SELECTORS"),

@@ -31,6 +31,7 @@ MEASURES: dict[MeasureName, str] = {
     "scale": "ha.bench.scale:MEASURE",
     "simulation-speed": "ha.bench.simulation_speed:MEASURE",
     "store-throughput": "ha.bench.store_throughput:MEASURE",
+    "verdicts": "ha.bench.verdicts:MEASURE",
 }
 """Imported on demand, because the memory benchmark also measures this process."""
 

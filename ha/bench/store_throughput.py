@@ -11,7 +11,7 @@ requests per second mean little without them.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import aclosing, asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
@@ -28,9 +28,10 @@ from ha.history.benchmark import FigureTable
 from ha.http import Client, HttpError
 from ha.model.etcd.api import CompactionRequest, PutRequest, RangeRequest
 from ha.model.etcd.messages import MESSAGES
-from ha.spec import StoreThroughput, Topology
-from ha.spec.benchmarks import StoreOperation, ThroughputCase
+from ha.spec import Experiment, Fault, StoreThroughput, Target, Topology
+from ha.spec.throughput_benchmark import StoreOperation, ThroughputCase
 from ha.world import Address, Random
+from ha.world.real.requirements import require_faults
 from ha.world.real.resource_usage import cpu_time_s
 
 _READY_S = 60.0
@@ -93,10 +94,16 @@ class _Store:
 def _run(spec: StoreThroughput, session: Session[_ByStore]) -> None:
     cases = {case.title: case for case in spec.cases}
     real = with_real_etcd(spec.shape, spec.topology)
+    own, apis, experiments = spec.shape, _APIS, []
+    if spec.ours == "intercepted":
+        cut = Fault(fault="power-cut", target=Target(select="all"))
+        require_faults(real, [cut.fault], spec.name)
+        own, apis = real, dict.fromkeys(_APIS, _APIS[_ETCD])
+        experiments = [Experiment(name="cut", claim="", topologies=[], duration_s=1, workloads=[], faults=[cut])]
 
     async def main() -> None:
         async with (
-            _filled_store(spec.shape, session.directory / "ours", spec) as ours,
+            _filled_store(own, session.directory / "ours", spec, experiments) as ours,
             _filled_store(real, session.directory / "reference", spec) as etcd,
         ):
             stores = {_OURS: ours, _ETCD: etcd}
@@ -104,7 +111,7 @@ def _run(spec: StoreThroughput, session: Session[_ByStore]) -> None:
                 found = {
                     name: {
                         api: await _measure(stores[name], api, cases[title], spec.duration_s)
-                        for api in rotated(_APIS[name], i)
+                        for api in rotated(apis[name], i)
                     }
                     for name in rotated((_OURS, _ETCD), i)
                 }
@@ -119,9 +126,11 @@ def _run(spec: StoreThroughput, session: Session[_ByStore]) -> None:
 
 
 @asynccontextmanager
-async def _filled_store(topology: Topology, directory: Path, spec: StoreThroughput) -> AsyncIterator[_Store]:
+async def _filled_store(
+    topology: Topology, directory: Path, spec: StoreThroughput, experiments: Sequence[Experiment] = ()
+) -> AsyncIterator[_Store]:
     """A store that serves and holds every key."""
-    async with running_cluster(topology, directory, spare_nodes=busy.NODES) as up:
+    async with running_cluster(topology, directory, spare_nodes=busy.NODES, experiments=experiments) as up:
         store = _Store(up, _requests(spec))
         async with aclosing(store.client(await store.leader())) as client:
             for message in store.requests["put"]:
@@ -186,7 +195,8 @@ async def _compact(store: _Store) -> None:
 
 def _fastest(session: Session[_ByStore], title: str, store: str) -> tuple[str, list[_Figures]]:
     """Return the API with the highest median in a case, and its figures of each round."""
-    rounds = {api: [figures[store][api] for figures in session.figures(title)] for api in _APIS[store]}
+    measured = [figures[store] for figures in session.figures(title)]
+    rounds = {api: [by_api[api] for by_api in measured] for api in measured[0]}
     return max(rounds.items(), key=lambda item: median(one.per_s for one in item[1]))
 
 

@@ -7,6 +7,8 @@ import sys
 from multiprocessing import cpu_count
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from ha.bench.programs import with_programs
 from ha.cli.console import progress_console, show
 from ha.cli.json_output import show_json
@@ -24,10 +26,13 @@ from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
 from ha.spec.load import load_benchmark
+from ha.spec.verdict_benchmark import Verdicts
 
 
 def bench(arguments: argparse.Namespace) -> int:
     spec = load_benchmark(arguments.file, **topology_options(arguments))
+    if arguments.only:
+        spec = _only(spec, arguments.only)
     if not arguments.cluster:
         spec = with_programs(spec)
     elif not isinstance(spec, Comparison):
@@ -65,11 +70,21 @@ def bench(arguments: argparse.Namespace) -> int:
     return errors.FAILED if result.targets_met is False else errors.OK
 
 
+def _only(spec: Benchmark, names: list[str]) -> Benchmark:
+    cases = {case.name: case for case in spec.cases} if isinstance(spec, Verdicts) else {}
+    if unknown := [name for name in names if name not in cases]:
+        allowed = ", ".join(cases) or "a benchmark with `measure: verdicts`"
+        raise CommandError(f"--only: {spec.name} has no case {unknown[0]!r} (allowed: {allowed})", errors.BAD_INPUT)
+    spec = replace(spec, cases=[case for name, case in cases.items() if name in names])
+    return replace(spec, topologies={name: spec.topologies[name] for name in spec.references().values()})
+
+
 def _measure(spec: Benchmark, arguments: argparse.Namespace, directory: Path) -> BenchmarkResult:
     from ha.bench.runner import bench as run_benchmark  # noqa: PLC0415  (slow to import; bad input is reported first)
 
     jobs = ["--jobs", str(arguments.jobs)] if arguments.jobs else []
-    repeat = command(["bench", arguments.file, *topology_words(arguments), *jobs])
+    only = [f"--only={name}" for name in arguments.only or ()]
+    repeat = command(["bench", arguments.file, *topology_words(arguments), *jobs, *only])
     progress = BenchmarkProgress(progress_console())
     try:
         return run_benchmark(

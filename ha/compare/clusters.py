@@ -21,7 +21,7 @@ from ha.history.benchmark import Row
 from ha.http import HttpError
 from ha.model.etcd.errors import EtcdError
 from ha.model.kube.errors import ApiError
-from ha.spec import Topology, benchmarks
+from ha.spec import Experiment, Topology, benchmarks
 from ha.spec.kubernetes.engines import engine_of
 from ha.spec.override import override_topology
 from ha.spec.problems import SpecError
@@ -86,17 +86,22 @@ def versions_of(topologies: Iterable[Topology]) -> dict[str, str]:
 
 @asynccontextmanager
 async def running_cluster(
-    topology: Topology, directory: Path, *, emit: Callable[[Event], None] | None = None, spare_nodes: Sequence[str] = ()
+    topology: Topology,
+    directory: Path,
+    *,
+    emit: Callable[[Event], None] | None = None,
+    spare_nodes: Sequence[str] = (),
+    experiments: Sequence[Experiment] = (),
 ) -> AsyncIterator[RunningCluster]:
     """A cluster that is ready until the context ends. `emit` gets its events. Raises NotReadyError.
 
-    `spare_nodes` are added to the world, but do not join the cluster.
+    `spare_nodes` are added to the world, but do not join the cluster. It is ready for the faults of `experiments`.
     """
     begun_s = trio.current_time()
     log = None if emit is None else EventLog(emit, lambda: trio.current_time() - begun_s)
     nodes = [*topology.node_roles, *spare_nodes]
     async with worlds.real(PROGRAMS, nodes=nodes, directory=directory, seed=_SEED, network=topology.network) as world:
-        cluster = deploy(world, topology, directory.name, [])
+        cluster = deploy(world, topology, directory.name, experiments)
         cluster.ready_limit_s *= 2  # a slow start is a measurement
         async with bring_up(cluster, "bench", log) as host:
             yield RunningCluster(world, cluster.plan, cluster, host, cluster.view(host), trio.current_time() - begun_s)

@@ -9,7 +9,6 @@ from ha.spec.benchmarks import (
     Mutants,
     SimulationCase,
     SimulationSpeed,
-    StoreThroughput,
 )
 from ha.spec.custom.system import ClientSpec, Probe, Promise, RoleSpec, SystemSpec
 from ha.spec.expect import Bound, Conviction, CountBound, DegradationBounds, Expect, OperationBounds, PercentBound
@@ -27,6 +26,7 @@ from ha.spec.model import (
     Workload,
 )
 from ha.spec.steps import Step
+from ha.spec.throughput_benchmark import StoreThroughput
 from ha.spec.timings import Timings
 from ha.spec.vocabulary import (
     PHASES,

@@ -29,6 +29,7 @@ _LIMITED: Mapping[MeasureName, tuple[str, tuple[str, ...]]] = {
     "release": ("runs the same commands in two versions of ha", ()),
     "simulation-speed": ("simulates our components, with the timings of each case", ("behaviour",)),
     "store-throughput": ("always compares our store with the real etcd", (*_STORE_OPTIONS, "behaviour", "timings")),
+    "verdicts": ("runs its files as they are", ()),
 }
 """The measures that do not take every option: the reason, and the options that they take."""
 

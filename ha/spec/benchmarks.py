@@ -37,9 +37,10 @@ MeasureName: TypeAlias = Literal[
     "scale",
     "simulation-speed",
     "store-throughput",
+    "verdicts",
 ]
-_Factor: TypeAlias = Annotated[float, Meta(gt=0)]
-_REFERENCE = "A name of the catalogue, or a path relative to this file."
+Factor: TypeAlias = Annotated[float, Meta(gt=0)]
+REFERENCE = "A name of the catalogue, or a path relative to this file."
 _IF_INSTALLED = "Where a real program is missing, the result names it and has the other figures."
 TIMINGS = "A preset. Default: the timings of the topology."
 
@@ -74,7 +75,7 @@ class Benchmark(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only
 
 
 class OneTopologyBenchmark(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    topology: Annotated[str, Meta(description=_REFERENCE)]
+    topology: Annotated[str, Meta(description=REFERENCE)]
 
     @property
     def shape(self) -> Topology:
@@ -105,7 +106,7 @@ def _check_engine(topology: Topology, path: str, report: Report) -> None:
         report(path, message, allowed="engine: pysyncobj")
 
 
-def _check_store_alone(topology: Topology, path: str, report: Report) -> None:
+def check_store_alone(topology: Topology, path: str, report: Report) -> None:
     if not topology.store_alone:
         report(path, f"{topology.name!r} has a control plane", allowed="a topology with nodes of role etcd only")
     _check_engine(topology, path, report)
@@ -145,7 +146,7 @@ class Api(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True)
 class RealBringUp(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """A topology on the real programs, as with ``--real``."""
 
-    topology: Annotated[str, Meta(description=_REFERENCE)]
+    topology: Annotated[str, Meta(description=REFERENCE)]
     at_most_s: Annotated[Period | None, Meta(description="Target: the time.")] = field(name="at_most", default=None)
 
 
@@ -198,10 +199,10 @@ class CheckerCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
         name="at_most", default=None
     )
     memory_at_most_mib: Annotated[
-        _Factor | None, Meta(description="Target: the memory of one check, without the history itself.")
+        Factor | None, Meta(description="Target: the memory of one check, without the history itself.")
     ] = None
     growth_at_most: Annotated[
-        _Factor | None,
+        Factor | None,
         Meta(description="Target: the time, as a multiple of that of the case with a tenth of the operations."),
     ] = None
     recorded: Annotated[
@@ -270,10 +271,10 @@ class FailoverCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
         name="at_most", default=None
     )
     ratio_at_most: Annotated[
-        _Factor | None, Meta(description="Target: our median, as a multiple of that of the real etcd.")
+        Factor | None, Meta(description="Target: our median, as a multiple of that of the real etcd.")
     ] = None
     ratio_at_least: Annotated[
-        _Factor | None, Meta(description="Target: the lowest such multiple, for a store that must not beat etcd.")
+        Factor | None, Meta(description="Target: the lowest such multiple, for a store that must not beat etcd.")
     ] = None
 
     @property
@@ -295,14 +296,14 @@ class Failover(OneTopologyBenchmark, frozen=True, forbid_unknown_fields=True, kw
     timeouts. Each round injects one fault into each store.
     """
 
-    topology: Annotated[str, Meta(description=f"Nodes of role etcd only. {_REFERENCE}")]
+    topology: Annotated[str, Meta(description=f"Nodes of role etcd only. {REFERENCE}")]
     cases: Annotated[list[FailoverCase], Meta(min_length=1, description="The faults and timeouts.")]
     every_s: Annotated[Period, Meta(description="Interval between writes, which go to each member in turn.")] = field(
         name="every", default=0.002
     )
 
     def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
-        _check_store_alone(self.shape, "topology", report)
+        check_store_alone(self.shape, "topology", report)
         if self.shape.count("etcd") < 3:
             message = f"{self.shape.name!r} does not survive the loss of its leader"
             report("topology", message, allowed="at least three nodes of role etcd")
@@ -325,7 +326,7 @@ class BalancerCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
         ),
     ]
     connections: Annotated[int, Meta(ge=1, le=512, description="Concurrent connections, each in a closed loop.")]
-    at_least: Annotated[_Factor | None, Meta(description="Target: our throughput, as a multiple of HAProxy's.")] = None
+    at_least: Annotated[Factor | None, Meta(description="Target: our throughput, as a multiple of HAProxy's.")] = None
 
     @property
     def title(self) -> str:
@@ -360,8 +361,8 @@ class LoadBalancing(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_
 class RealMemory(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The targets for the topology on the real programs, as with ``--real``."""
 
-    idle_at_most_mib: Annotated[_Factor | None, Meta(description="Target: the whole cluster when ready.")] = None
-    total_at_most_mib: Annotated[_Factor | None, Meta(description="Target: the whole cluster with all objects.")] = None
+    idle_at_most_mib: Annotated[Factor | None, Meta(description="Target: the whole cluster when ready.")] = None
+    total_at_most_mib: Annotated[Factor | None, Meta(description="Target: the whole cluster with all objects.")] = None
 
 
 class Memory(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -374,10 +375,10 @@ class Memory(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     objects: Annotated[int, Meta(ge=1, le=100_000, description="The number of ConfigMaps.")] = 2000
     object_bytes: Annotated[int, Meta(ge=1, le=100_000, description="The data of each.")] = 1024
     idle_at_most_mib: Annotated[
-        _Factor | None, Meta(description="Target: the memory of the whole cluster, with its supervisor, when ready.")
+        Factor | None, Meta(description="Target: the memory of the whole cluster, with its supervisor, when ready.")
     ] = None
     total_at_most_mib: Annotated[
-        _Factor | None, Meta(description="Target: the memory of the whole cluster with all objects.")
+        Factor | None, Meta(description="Target: the memory of the whole cluster with all objects.")
     ] = None
     real: Annotated[RealMemory | None, Meta(description=f"A further case. {_IF_INSTALLED}")] = None
 
@@ -409,13 +410,13 @@ class SimulationCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
     """An undisturbed cluster, with or without clients."""
 
     name: Annotated[str, Meta(min_length=1, max_length=60, description="Name of the case.")]
-    topology: Annotated[str, Meta(description=_REFERENCE)]
+    topology: Annotated[str, Meta(description=REFERENCE)]
     timings: Annotated[TimingsPreset | None, Meta(description=TIMINGS)] = None
     workloads: Annotated[list[Workload], Meta(description="The clients. Default: none.")] = []
     duration_s: Annotated[Period, Meta(description="Virtual time to measure, from when the cluster is ready.")] = field(
         name="duration"
     )
-    at_least: Annotated[_Factor | None, Meta(description="Target: virtual seconds per second of CPU time.")] = None
+    at_least: Annotated[Factor | None, Meta(description="Target: virtual seconds per second of CPU time.")] = None
 
     def shape(self, topologies: Mapping[str, Topology]) -> Topology:
         """Return the topology with the timings of the case."""
@@ -452,49 +453,3 @@ class SimulationSpeed(Benchmark, frozen=True, forbid_unknown_fields=True, kw_onl
             check_workload_fields(case.workloads, f"{path}.workloads", present, report)
             rules.simulated(case.shape(self.topologies), report, f"{path}.topology")
             rules.combination(case.shape(self.topologies), case.experiment(), below(path, report))
-
-
-StoreOperation: TypeAlias = Literal["put", "read", "serializable-read"]
-
-
-class ThroughputCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """What clients request, and how many there are."""
-
-    operation: Annotated[
-        StoreOperation,
-        Meta(description="put: write a value. read: a linearizable read. serializable-read: a read that may be stale."),
-    ]
-    clients: Annotated[int, Meta(ge=1, le=1024, description="Concurrent clients, each in a closed loop.")]
-    ask: Annotated[
-        Literal["leader", "all"],
-        Meta(description="The members that clients use: the leader, which saves a hop, or all of them equally."),
-    ] = "leader"
-    cores: Annotated[
-        Literal["quiet", "busy"], Meta(description="busy: one endless computation per core competes with the store.")
-    ] = "quiet"
-    at_least: Annotated[
-        _Factor | None, Meta(description="Target: our throughput, as a multiple of that of the real etcd.")
-    ] = None
-
-    @property
-    def title(self) -> str:
-        members = ", all members" if self.ask == "all" else ""
-        return f"{self.clients} x {self.operation}{members}" + (", busy" if self.cores == "busy" else "")
-
-
-class StoreThroughput(TimedBenchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """Requests per second of a store, compared with the real etcd on the same machine. Both have the same topology and
-    clients, and both sync every write.
-    """
-
-    topology: Annotated[str, Meta(description=f"Nodes of role etcd only. {_REFERENCE}")]
-    cases: Annotated[list[ThroughputCase], Meta(min_length=1, description="The loads.")]
-    duration_s: Annotated[Period, Meta(description="Duration of each case, in each round, for each store and API.")] = (
-        field(name="duration", default=2.0)
-    )
-    value_bytes: Annotated[int, Meta(ge=1, le=1_000_000, description="The size of each value.")] = 1024
-    keys: Annotated[int, Meta(ge=1, le=100_000, description="The number of keys, all written in advance.")] = 1000
-
-    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
-        _check_store_alone(self.shape, "topology", report)
-        report_duplicates([case.title for case in self.cases], "cases", "case", report)

@@ -13,7 +13,6 @@ from ha.spec.benchmarks import (
     Memory,
     Mutants,
     SimulationSpeed,
-    StoreThroughput,
 )
 from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
@@ -21,6 +20,8 @@ from ha.spec.mutation_benchmark import Mutations
 from ha.spec.network_benchmark import NetworkBenchmark
 from ha.spec.release_benchmark import ReleaseBenchmark
 from ha.spec.scale_benchmark import Scale
+from ha.spec.throughput_benchmark import StoreThroughput
+from ha.spec.verdict_benchmark import Verdicts
 
 MEASURES: dict[MeasureName, type[Benchmark]] = {
     "api": Api,
@@ -38,4 +39,5 @@ MEASURES: dict[MeasureName, type[Benchmark]] = {
     "scale": Scale,
     "simulation-speed": SimulationSpeed,
     "store-throughput": StoreThroughput,
+    "verdicts": Verdicts,
 }

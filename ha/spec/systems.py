@@ -43,7 +43,7 @@ class Rules(ABC):
     """The fields of its files."""
     marker: str | None = None
     """A field that identifies it inside a Scenario, where it has no ``kind``."""
-    measures: Collection[str] = ("comparison",)
+    measures: Collection[str] = ("comparison", "verdicts")
     """The benchmarks that can run it."""
     request_path: Sequence[str] = ()
     """The components that serve a request. Empty: unknown, so any fault or exit may explain an outage."""

@@ -1,0 +1,60 @@
+"""The Benchmark with ``measure: verdicts``: how reliably runs tell a system with a defect from one without it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from ha.spec import rules
+from ha.spec.benchmarks import Benchmark, below
+from ha.spec.custom.system import Command
+from ha.spec.model import Scenario
+from ha.spec.override import fit_timings
+from ha.spec.problems import Report, report_duplicates
+
+
+class VerdictCase(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """A system with a defect, and its control. Each file is a name of the catalogue, or a path relative to this one."""
+
+    name: Annotated[str, Meta(min_length=1, max_length=60, description="Name of the case.")]
+    file: Annotated[str, Meta(description="The System or Topology that must fail.")]
+    chaos: Annotated[str, Meta(description="The Experiment of each round.")]
+    control: Annotated[str | None, Meta(description="The same without the defect. It runs once, and must pass.")] = None
+    control_chaos: Annotated[str | None, Meta(description="The Experiment of the control. Default: `chaos`.")] = None
+    version: Annotated[Command | None, Meta(description="A command that prints the version of the program.")] = None
+
+
+class Verdicts(Benchmark, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """How many runs of a system with a defect fail, and whether its control passes. Each fault of a control must
+    follow newly acknowledged writes. The file runs programs with your permissions.
+    """
+
+    uses_tls = True
+
+    cases: Annotated[list[VerdictCase], Meta(min_length=1, description="The systems.")]
+    fail_at_least: Annotated[float, Meta(ge=0, le=100, description="Target: the runs that fail, in percent.")] = 90.0
+
+    def references(self) -> Mapping[str, str]:
+        return self._files("file", "control")
+
+    def experiment_references(self) -> Mapping[str, str]:
+        return self._files("chaos", "control_chaos")
+
+    def _files(self, *fields: str) -> dict[str, str]:
+        named = {f"cases[{i}].{one}": getattr(case, one) for i, case in enumerate(self.cases) for one in fields}
+        return {path: name for path, name in named.items() if name is not None}
+
+    def scenarios(self, case: VerdictCase) -> list[Scenario]:
+        """Return the scenario with the defect, and then that of the control if there is one."""
+        files = [(case.file, case.chaos), (case.control, case.control_chaos or case.chaos)]
+        parts = [(self.topologies[file], self.experiments[chaos]) for file, chaos in files if file is not None]
+        return [Scenario(name=one.name, topology=one, experiment=fit_timings(chaos, one)) for one, chaos in parts]
+
+    def check(self, present: Mapping[str, int], report: Report) -> None:  # noqa: ARG002  (see Benchmark)
+        report_duplicates([case.name for case in self.cases], "cases", "name", report, field=".name")
+        for i, case in enumerate(self.cases):
+            for scenario in self.scenarios(case):
+                rules.combination(scenario.topology, scenario.experiment, below(f"cases[{i}]", report))
