@@ -25,7 +25,7 @@ failures:
   - {title: Lose the load balancer, experiment: lose-load-balancer}
   - {title: Slow disk on the etcd leader, experiment: slow-disk-on-leader}
   - {title: Restart all machines one by one, experiment: rolling-restart-external, stacked: rolling-restart}
-  - {title: Power cut of all machines, experiment: cold-restart}
+  - {title: Kill all machines, experiment: cold-restart}
 workloads:
   # Creations always succeed on a healthy cluster, so every gap between them is an outage.
   # With fewer clients, all of them would soon wait for a timeout, and the outage would seem longer.

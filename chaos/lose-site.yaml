@@ -2,7 +2,7 @@ apiVersion: ha/v1
 kind: Experiment
 name: lose-site
 claim: >-
-  When one of three sites loses its power, the other two keep the quorum, and no acknowledged write is lost. Every write
+  When one of three sites goes down, the other two keep the quorum, and no acknowledged write is lost. Every write
   then waits for the far site.
 topologies: [three-sites]
 tuned_for: fast

@@ -2,7 +2,7 @@ apiVersion: ha/v1
 kind: Experiment
 name: move-virtual-ip
 claim: >-
-  The virtual IP moves when the load balancer of its holder stops, and again when a holder loses its power. Each
+  The virtual IP moves when the load balancer of its holder stops, and again when a holder is killed. Each
   time, writes resume without a repair.
 topologies: [stacked-3-vip]
 tuned_for: fast

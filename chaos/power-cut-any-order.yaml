@@ -11,10 +11,10 @@ observe: 100ms
 workloads:
   - {type: create, rate: 10}
 faults:
-  - {fault: kill, target: control-plane-1, at: 2s, for: 10s}
-  - {fault: kill, target: control-plane-2, at: 2s, for: 2s}
-  - {fault: kill, target: control-plane-3, at: 2s, for: 5s}
-  - {fault: kill, target: worker, at: 2s, for: 1s}
+  - {fault: power-cut, target: control-plane-1, at: 2s, for: 10s}
+  - {fault: power-cut, target: control-plane-2, at: 2s, for: 2s}
+  - {fault: power-cut, target: control-plane-3, at: 2s, for: 5s}
+  - {fault: power-cut, target: worker, at: 2s, for: 1s}
 expect:
   unavailability:
     write: {longest: {at_least: 4s, at_most: 9s}}

@@ -29,12 +29,23 @@ from ha.check.repair import steps_as_faults, steps_of
 from ha.check.summary import due_s, ended_s, group_of, is_failed
 from ha.history import ComponentExit, FaultEvent, Operation, PhaseEvent, StepEvent
 from ha.history.result import DegradedWindow, FaultRecord, NodeRecord, Run, Window
-from ha.spec.faults import INSTANT, OF_PROCESSES
+from ha.spec.faults import INSTANT, OF_PROCESSES, POWER_CUTS
 from ha.spec.systems import rules_of
 from ha.spec.vocabulary import CLIENTS
 
 _CALM_S = 0.25
 """Clients have recovered if a request succeeds promptly this long after the last one that did not."""
+
+
+def acts_as(fault: FaultRecord | FaultEvent) -> str:
+    """Return the name of a fault, but ``kill`` for a power cut: its nodes are down in the same way.
+
+    On an embedded program, torn-write cuts no power. It is a disturbance of the disk, as its evidence shows.
+    """
+    is_cut = fault.fault in POWER_CUTS and not any(
+        isinstance(seen, dict) and seen.keys() & {"in_force", "lifted"} for seen in fault.evidence.values()
+    )
+    return "kill" if is_cut else fault.fault
 
 
 def is_crash(fault: FaultRecord | FaultEvent) -> bool:
@@ -189,7 +200,9 @@ def _sufficient(
 ) -> list[tuple[FaultRecord, Window]]:
     """Return the faults that together took away a component during the window, each with the time of that."""
     found: list[tuple[FaultRecord, Window]] = []
-    disabling = [one for one in faults if (one.links or one.fault in OF_PROCESSES) and in_force(one).overlaps(window)]
+    disabling = [
+        one for one in faults if (one.links or acts_as(one) in OF_PROCESSES) and in_force(one).overlaps(window)
+    ]
     for at_s in {max(window.start_s, fault.injected_s) for fault in disabling}:
         active = [fault for fault in disabling if fault.injected_s <= at_s <= in_force(fault).end_s]
         for component in components:

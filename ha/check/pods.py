@@ -22,6 +22,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from math import inf
 
+from ha.check.causes import acts_as
 from ha.check.repair import is_step
 from ha.check.violation import Violation
 from ha.history import (
@@ -199,7 +200,7 @@ def _not_replaced(
     workers = {node.name for node in nodes if node.role == "worker"}
     schedulable = workers or {node.name for node in nodes if node.role == "control-plane"}
     for fault in faults:
-        is_node_fault = fault.fault in _NODE_FAULTS and not is_step(fault)
+        is_node_fault = acts_as(fault) in _NODE_FAULTS and not is_step(fault)
         if is_node_fault and len(fault.nodes) == 1 and (not fault.processes or _hits_kubelet(fault)):
             node = fault.nodes[0]
             if schedulable - {node}:

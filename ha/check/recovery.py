@@ -46,7 +46,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ha.check.availability import CEILING_S, FLOOR_S, unavailability
-from ha.check.causes import has_recovered, in_force
+from ha.check.causes import acts_as, has_recovered, in_force
 from ha.check.pods import is_replaceable
 from ha.check.reachability import hit_nodes, nodes_at
 from ha.check.repair import steps_as_faults
@@ -172,7 +172,7 @@ class _Injection(NamedTuple):
 def _recover(injection: _Injection) -> Recovery:
     fault = injection.fault
     found = Recovery(fault=fault.index, target=fault.target, phases_s=dict.fromkeys(PHASES))
-    for phase in _PHASES_OF.get(fault.fault, _WRITES_ONLY):
+    for phase in _PHASES_OF.get(acts_as(fault), _WRITES_ONLY):
         component, find_end = _PHASES[phase]
         if phase == "raft_election" and (leader := _hit_leader(injection)) is not None:
             component, find_end = leader.role, _new_claim
@@ -230,7 +230,9 @@ def _put_election_first(injection: _Injection, found: Recovery) -> None:
         found.phases_s["raft_election"] = written_s
         return
     # A leader with a failing disk works until it writes there, and one that was frozen or cut off may resume.
-    is_gone = _PHASES_OF[fault.fault] is PHASES and fault.at_s + written_s < _needed_until_s(injection, "raft_election")
+    is_gone = _PHASES_OF[acts_as(fault)] is PHASES and fault.at_s + written_s < _needed_until_s(
+        injection, "raft_election"
+    )
     if _hit_leader(injection) is not None or not (is_gone or injection.elected_s is not None):
         return
     since_s = injection.in_effect_s if is_gone else inf
@@ -251,7 +253,7 @@ def _watched_until(injection: _Injection, phase: str, component: str, end_s: flo
     obstacles = [
         (one.at_s, "interrupted by the next fault")
         for one in injection.later()
-        if phase in _PHASES_OF.get(one.fault, ()) and hit & set(hit_nodes(one, component, injection.nodes))
+        if phase in _PHASES_OF.get(acts_as(one), ()) and hit & set(hit_nodes(one, component, injection.nodes))
     ]
     if phase == "load_balancer_detection":
         obstacles += [

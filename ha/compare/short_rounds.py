@@ -20,6 +20,7 @@ import msgspec
 import trio
 
 from ha.chaos import Injector
+from ha.check.causes import acts_as
 from ha.check.summary import group_of
 from ha.cluster.cluster import Cluster
 from ha.cluster.plan import PROGRAMS
@@ -156,7 +157,7 @@ class _LoadedCluster:
         since_s = max(one.at_s + one.took_s for one in injected)
         served = Counter(group_of(one) for one in self._operations if one.outcome == "ok" and one.invoked_s > since_s)
         members = self._cluster.plan.members.keys()
-        killed = {node for one in injected if one.fault == "kill" and not one.processes for node in one.nodes}
+        killed = {node for one in injected if acts_as(one) == "kill" and not one.processes for node in one.nodes}
         if 2 * len(members - killed) <= len(members) and not served["write"]:
             return trio.current_time() - since_s > _ELECTIONS_WITHOUT_QUORUM * self._timings.etcd_election
         return all(served[group] >= _SUCCESSES[group] for group in self._groups)

@@ -20,18 +20,19 @@ from ha.custom.workloads.sessions import node_of, spec_of
 from ha.history import Operation
 from ha.history.result import Claim
 from ha.spec import Scenario
+from ha.spec.faults import POWER_CUTS
 
 CHECKERS: Sequence[Checker] = (*promises.CHECKERS, check_replicas, check_exits, check_service)
 _LATE_TIMER_S = 0.25
 """We do not know the timers of a user's system. Few would work if they were this late."""
 _KINDS_OF_FAULTS = {
-    "kill": {"kill", "wipe-disk"},
+    "kill": {"kill", "wipe-disk", *POWER_CUTS},
     "pause": {"pause", "throttle"},
     "partition": {"partition", "bridge-partition", "ring-partition"},
     "delay": {"delay", "packet-loss"},
-    "power cut": set(),
-    "disk faults": {"disk-error", "wipe-disk"},
-    "clock jumps": set(),
+    "power cut": {*POWER_CUTS},
+    "disk faults": {"disk-error", "disk-full", "bit-flip", "torn-write", "wipe-disk"},
+    "clock jumps": {"clock-offset"},
 }
 
 

@@ -9,6 +9,7 @@ from typing import TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from ha.check.causes import acts_as
 from ha.check.summary import group_of, is_failed
 from ha.experiment.judge import fault_records
 from ha.history import (
@@ -201,7 +202,7 @@ class Observations:
         self.faults_in_force = []
         for fault in self.faults:
             victims = [one for one in fault.processes or fault.nodes if hit_until_s(fault, one) == inf]
-            if fault.is_permanent and fault.fault in OF_PROCESSES:
+            if fault.is_permanent and acts_as(fault) in OF_PROCESSES:
                 victims = [one for one in victims if self._started_s.get(one, -inf) < fault.injected_s]
             if victims:
                 nodes = list(dict.fromkeys(victim.partition("/")[0] for victim in victims))
@@ -295,7 +296,10 @@ class Observations:
     def lost(self) -> set[str]:
         """The nodes that a permanent fault keeps from running."""
         return {
-            node for one in self.faults_in_force if one.is_permanent and one.fault in OF_PROCESSES for node in one.nodes
+            node
+            for one in self.faults_in_force
+            if one.is_permanent and acts_as(one) in OF_PROCESSES
+            for node in one.nodes
         }
 
     @property

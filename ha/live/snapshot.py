@@ -10,7 +10,7 @@ from ha.history.result import DegradedWindow, NodeRecord, Window
 from ha.live.availability import Group
 from ha.live.observations import Observations
 from ha.live.story import Entry, victim_name
-from ha.report.fault_text import victim_state
+from ha.report.fault_text import state_after, victim_state
 from ha.report.leadership import claims_text
 from ha.report.observed import LOAD_BALANCER
 from ha.report.progress import PHASES
@@ -128,7 +128,7 @@ def _served(seen: Observations, hit: str) -> Health:  # noqa: PLR0911  (a table)
 def _victims(seen: Observations) -> str:
     """The faults in force: ``worker-1 is down and etcd on etcd-2 is frozen``. Empty if there are none."""
     by_state: dict[str, set[str]] = {}
-    hit = [(victim_state(one.fault), one.processes or one.nodes) for one in seen.faults_in_force]
+    hit = [(state_after(one), one.processes or one.nodes) for one in seen.faults_in_force]
     for state, victims in [*hit, (victim_state("stop"), sorted(seen.stopped))]:
         by_state.setdefault(state, set()).update(victim_name(one) for one in victims if one not in seen.absent)
     states = [
@@ -162,7 +162,7 @@ def _broken(seen: Observations) -> list[str]:
 
 def _node(seen: Observations, node: NodeRecord) -> NodeState:
     faults = [fault for fault in seen.faults_in_force if node.name in fault.nodes]
-    states = list(dict.fromkeys(victim_state(fault.fault) for fault in faults if not fault.processes))
+    states = list(dict.fromkeys(state_after(fault) for fault in faults if not fault.processes))
     if node.name in seen.absent:
         return NodeState(name=node.name, state=seen.absent[node.name], is_healthy=True)
     if node.name in seen.lost or node.name in seen.stopped:

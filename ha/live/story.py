@@ -28,7 +28,7 @@ from ha.history import (
     VirtualIpChange,
 )
 from ha.history.result import DegradedWindow, FaultRecord, Restart, Window
-from ha.report.fault_text import victim_state
+from ha.report.fault_text import state_after
 from ha.report.lanes import holder_node
 from ha.report.leadership import leads
 from ha.report.observed import holders_text
@@ -146,7 +146,7 @@ def describe_fault(
     if event.action == "inject":
         spares_leader = shown.leading_process and event.processes not in ([], [f"{leader}/{shown.leading_process}"])
         role = f" ({shown.leader})" if event.nodes == [leader] and not spares_leader else ""
-        state = "killed" if is_crash(event) and event.fault == "kill" else victim_state(event.fault)
+        state = "killed" if is_crash(event) and event.fault == "kill" else state_after(event)
         return Entry(
             at_s=event.at_s,
             kind="fault",
@@ -155,7 +155,7 @@ def describe_fault(
     if is_crash(event):
         return None
     remaining = {
-        f"{victim_name(other)} is still {victim_state(fault.fault)}"
+        f"{victim_name(other)} is still {state_after(fault)}"
         for fault in in_force
         for other in fault.processes or fault.nodes
         if any(_overlap(other, victim) for victim in victims)

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from ha.check.causes import acts_as
 from ha.history.result import FaultRecord, NodeRecord
 from ha.live import steps
 from ha.live.availability import Group
@@ -17,7 +18,7 @@ from ha.live.observations import HISTORY_S, Observations
 from ha.live.presentation import LivePresentation, Step, presentation_for
 from ha.live.snapshot import health
 from ha.report.drawing import Chip, NodeLook, draw, in_order
-from ha.report.fault_text import victim_state
+from ha.report.fault_text import state_after
 from ha.report.lanes import Lane, Segment, Span, degradation_segment, fault_lanes, outage_segment, segments
 from ha.report.leadership import NodeStatus
 from ha.report.markup import Markup, asset, el, folded, fragment
@@ -158,11 +159,11 @@ def _cuts(links: set[tuple[str, str]], nodes: int) -> Iterator[str]:
 def _look(seen: Observations, node: NodeRecord) -> NodeLook:
     faults = [fault for fault in seen.faults_in_force if node.name in fault.nodes]
     whole = [fault for fault in faults if not any(one.startswith(f"{node.name}/") for one in fault.processes)]
-    hit = {one: victim_state(fault.fault) for fault in faults for one in fault.processes}
+    hit = {one: state_after(fault) for fault in faults for one in fault.processes}
     hit |= dict.fromkeys(seen.stopped, "stopped")
     state = seen.absent.get(node.name) or ("lost" if node.name in seen.lost else hit.get(node.name))
-    is_off = bool(state) or any(fault.fault in HALTING for fault in whole)
-    badges = [state] if state else list(dict.fromkeys(victim_state(fault.fault) for fault in whole))
+    is_off = bool(state) or any(acts_as(fault) in HALTING for fault in whole)
+    badges = [state] if state else list(dict.fromkeys(state_after(fault) for fault in whole))
     if seen.conditions.get(node.name, "True") != "True" and node.name not in seen.absent:
         badges.append("NotReady")
     chips = []

@@ -19,7 +19,7 @@ Steps take the targets of faults, and these. A lost node is in no other group, s
 
 | target | nodes |
 |---|---|
-| `lost` | those that `kill`, `stop`, `pause` or `wipe-disk` hit with `for: forever`, until a step starts them |
+| `lost` | those that `kill`, `power-cut`, `stop`, `pause` or `wipe-disk` hit forever, until a step starts them |
 | `survivors` | the other nodes of their roles |
 | `new` | the next unused machine. A name such as `etcd-4` chooses one |
 | `learner`, `voters` | the members that do not vote, or that do |

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import inf
 
-from ha.check.causes import in_force, is_crash
+from ha.check.causes import acts_as, in_force, is_crash
+from ha.history import FaultEvent
 from ha.history.result import FaultRecord, Run, Window
 from ha.report import text
 from ha.report.leadership import leaders_before
@@ -16,6 +17,7 @@ from ha.spec.vocabulary import CLIENTS
 
 _VICTIM_STATES: Mapping[str, str] = {
     "kill": "down",
+    "power-cut": "without power",
     "stop": "stopped",
     "pause": "frozen",
     "restart": "restarting",
@@ -46,6 +48,11 @@ _LONG_S = 1.0
 def victim_state(fault: str) -> str:
     """The state of a node that a fault hit. Completes "the node is"."""
     return _VICTIM_STATES.get(fault, "disturbed")
+
+
+def state_after(fault: FaultRecord | FaultEvent) -> str:
+    """Like `victim_state`, for one occurrence: a torn write may have cut the power."""
+    return victim_state(fault.fault if acts_as(fault) == fault.fault else "power-cut")
 
 
 def describe(run: Run, faults: Sequence[FaultRecord], window: Window | None = None) -> str:
@@ -117,7 +124,7 @@ def _clause(run: Run, faults: Sequence[FaultRecord]) -> str:
     if first.fault == "wipe-disk":
         return f"{subject} lost {'their' if len(hit) > 1 else 'its'} data"
     towards = " towards the clients" if f", from {CLIENTS}" in first.target else ""
-    return f"{subject} {verb} {victim_state(first.fault)}{towards}{' for good' if first.is_permanent else ''}"
+    return f"{subject} {verb} {state_after(first)}{towards}{' for good' if first.is_permanent else ''}"
 
 
 def _cut(links: Collection[tuple[str, str]], hit: set[str], nodes: set[str], subject_and_verb: str) -> str:

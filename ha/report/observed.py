@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from math import inf
 
+from ha.check.causes import acts_as
 from ha.history import Event, ObserverChange
 from ha.history.result import FaultRecord, Run, Window
 from ha.report.text import enumeration, in_force_until_s
@@ -32,7 +33,7 @@ def halting_faults(faults: Iterable[FaultRecord], node: str, process: str) -> li
     return [
         fault
         for fault in faults
-        if fault.fault in HALTING
+        if acts_as(fault) in HALTING
         and fault.evidence
         and (f"{node}/{process}" in fault.processes if fault.processes else node in fault.nodes)
     ]

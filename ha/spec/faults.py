@@ -33,6 +33,8 @@ class FaultKind(NamedTuple):
     """Whether it hits the traffic between two nodes."""
     instant: bool = False
     """Whether it ends at once, with nothing to undo."""
+    cuts_power: bool = False
+    """Whether its nodes lose their power, at least those of real programs."""
     ours_only: str = ""
     """Why real programs do not support it; for links, on loopback only. Completes "a fault that …". Empty: they do."""
 
@@ -54,6 +56,7 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     "power-cut": FaultKind(
         "like `kill` of whole nodes, which also lose what they had not synced",
         "the exits of all processes; the syncs that were held, and the bytes that each file lost",
+        cuts_power=True,
         component=False,
     ),
     "stop": FaultKind(
@@ -162,6 +165,7 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     "torn-write": FaultKind(
         "stops every write in the middle and kills its process",
         "every process confirms it; the torn writes",
+        cuts_power=True,
         disk=True,
         ours_only=_INSIDE_ONLY,
     ),
@@ -181,6 +185,7 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     ),
 }
 INSTANT: tuple[FaultName, ...] = tuple(name for name, kind in FAULT_KINDS.items() if kind.instant)
+POWER_CUTS: tuple[FaultName, ...] = tuple(name for name, kind in FAULT_KINDS.items() if kind.cuts_power)
 OF_PROCESSES: tuple[FaultName, ...] = ("kill", "power-cut", "stop", "pause", "restart", "wipe-disk")
 """Faults that act on processes from outside."""
 MOMENTS: Mapping[MomentName, LogLine] = {

@@ -22,7 +22,7 @@ failures:
 - {title: Lose the load balancer, experiment: lose-load-balancer}
 - {title: Slow disk on the etcd leader, experiment: slow-disk-on-leader}
 - {title: Restart all machines one by one, experiment: rolling-restart-external, stacked: rolling-restart}
-- {title: Power cut of all machines, experiment: cold-restart}
+- {title: Kill all machines, experiment: cold-restart}
 workloads:
 - {type: create, clients: 48, rate: 100}
 - {type: create, connection: kept, clients: 12, rate: 60}

@@ -143,7 +143,7 @@ def _takes_an_election_timeout(result: ComparisonResult, topology: ComparedTopol
     return Answer(1 / _ABOUT < ratio < _ABOUT, figure)
 
 
-def _returns_after_power_cut(result: ComparisonResult, topology: ComparedTopology) -> Answer | None:
+def _returns_after_kill(result: ComparisonResult, topology: ComparedTopology) -> Answer | None:
     found = [run for run in full_runs(result, topology.name, "cold-restart") if "write" in run.outages]
     if failed := [run for run in found if run.verdict == "fail"]:
         return Answer(holds=False, figure=failed[0].reason)
@@ -151,7 +151,7 @@ def _returns_after_power_cut(result: ComparisonResult, topology: ComparedTopolog
     if not resumed:
         return None
     lasting_s = median(map(_writes_after_repair_s, resumed))
-    return Answer(holds=True, figure=f"writes resumed {text.seconds(lasting_s)} after the power returned")
+    return Answer(holds=True, figure=f"writes resumed {text.seconds(lasting_s)} after the machines booted")
 
 
 def _writes_after_repair_s(run: FailureRun) -> float:
@@ -228,9 +228,9 @@ STATEMENTS: Sequence[Statement] = [
         experiment="slow-disk-on-leader",
     ),
     Statement(
-        words="Does a cluster return from a power cut without help?",
+        words="Does a cluster return without help after all machines were killed?",
         sources=_asked("k3s-io/k3s", 2249),
-        measure=_returns_after_power_cut,
+        measure=_returns_after_kill,
         experiment="cold-restart",
     ),
 ]

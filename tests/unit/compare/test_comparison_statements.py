@@ -44,7 +44,7 @@ def test_short_fault_answers_nothing() -> None:
 
 
 def test_inconclusive_power_cut_answers_nothing() -> None:
-    assert found("power cut", with_runs("cold-restart", verdict="inconclusive")) is None
+    assert found("were killed", with_runs("cold-restart", verdict="inconclusive")) is None
 
 
 def test_nothing_is_answered_without_a_run() -> None:
@@ -63,7 +63,7 @@ def test_nothing_is_answered_without_a_run() -> None:
         ("Can I still read", "Only on external-3"),
         ("hangs", "Yes"),
         ("each sync", "Yes"),
-        ("power cut", "Yes"),
+        ("were killed", "Yes"),
     ],
 )
 def test_verdict_follows_from_the_figures(part: str, verdict: str) -> None:
