@@ -137,6 +137,7 @@ class LivePresentation:
         """Return the buttons by label. As with repairs, the page omits those that the topology refuses."""
         return {
             "Kill": Fault(fault="kill", target=target, at_s=0.0),
+            "Cut power": Fault(fault="power-cut", target=target, at_s=0.0),
             "Stop": Fault(fault="stop", target=target, at_s=0.0),
             "Destroy": Fault(fault="kill", target=target, at_s=0.0, is_permanent=True),
             "Freeze": Fault(fault="pause", target=target, at_s=0.0),
@@ -144,6 +145,10 @@ class LivePresentation:
             "Slow down": Fault(fault="delay", target=target, at_s=0.0, latency_s=SLOW_S),
             "Lose packets": Fault(fault="packet-loss", target=target, at_s=0.0, share=_LOSS_SHARE),
             "Throttle CPU": Fault(fault="throttle", target=target, at_s=0.0, share=_CPU_SHARE),
+            "Fill disk": Fault(fault="disk-full", target=target, at_s=0.0),
+            "Tear writes": Fault(fault="torn-write", target=target, at_s=0.0),
+            "Flip a bit": Fault(fault="bit-flip", target=target, at_s=0.0),
+            "Clock +1 h": Fault(fault="clock-offset", target=target, at_s=0.0, offset_s=3600.0),
         }
 
     def repairs(self, topology: Topology, seen: Observations) -> Iterable[tuple[str, Action]]:

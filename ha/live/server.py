@@ -46,9 +46,10 @@ from ha.live.sources import observe
 from ha.report.markup import Markup
 from ha.report.text import in_force_until_s
 from ha.spec import Fault, Topology, rules
-from ha.spec.problems import Problems
+from ha.spec.problems import Problems, SpecError
 from ha.system import Running
 from ha.world import Address, Dialler, Host, Listener
+from ha.world.real.requirements import require_faults
 
 _RENDER_S = 0.5
 _HEARTBEAT_S = 5.0
@@ -271,6 +272,7 @@ class Server:
                 rules.manual_fault(self._topology, fault, problems.report, [node.name for node in self._seen.nodes])
                 if problems.found:
                     return _text(400, str(problems.found[0]))
+                require_faults(self._topology, [fault.fault], "fault")
                 self._nursery.start_soon(faults.run, fault)
             elif request.path == "/steps":
                 return self._begin_step(msgspec.json.decode(request.body, type=steps.Action), faults)
@@ -279,7 +281,7 @@ class Server:
                 for record in self._seen.faults_in_force:
                     if node is None or node in record.nodes:
                         faults.undo(record.index)
-        except msgspec.MsgspecError as error:
+        except (msgspec.MsgspecError, SpecError) as error:
             return _text(400, str(error))
         return Response(202)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import inf
 
@@ -40,6 +41,8 @@ _VICTIM_STATES: Mapping[str, str] = {
     "clock-offset": "on a wrong clock",
     "clock-rate": "on a wrong clock",
 }
+MANY_FAULTS = 8
+"""From this number on, summaries count the faults."""
 _CLAUSES_SHOWN = 2
 _MOMENT_S = 0.05
 _LONG_S = 1.0
@@ -53,6 +56,13 @@ def victim_state(fault: str) -> str:
 def state_after(fault: FaultRecord | FaultEvent) -> str:
     """Like `victim_state`, for one occurrence: a torn write may have cut the power."""
     return victim_state(fault.fault if acts_as(fault) == fault.fault else "power-cut")
+
+
+def tally(faults: Sequence[FaultRecord]) -> str:
+    """``97 of 100 faults took effect: 60 kill, 37 power-cut``."""
+    kinds = Counter(fault.fault for fault in faults if fault.attested)
+    counts = ", ".join(f"{count} {kind}" for kind, count in kinds.most_common())
+    return f"{kinds.total()} of {len(faults)} faults took effect: {counts}".removesuffix(": ")
 
 
 def describe(run: Run, faults: Sequence[FaultRecord], window: Window | None = None) -> str:

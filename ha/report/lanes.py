@@ -28,6 +28,7 @@ State: TypeAlias = Literal["good", "leads", "part", "bad", "held", "fault", "ste
 """good: healthy · leads: a leader · part: degraded · bad: down · held: holder of a Lease ·
 fault: a fault in force · step: a step is running · absent: not part of the cluster · unknown: not observed."""
 
+_FAULT_LANES = 8
 _BUCKETS_S = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0, 3600.0)
 _HOLDER_SUFFIX = re.compile(r"_[0-9a-f-]+$")
 """The random part of a holder's identity."""
@@ -185,10 +186,15 @@ def covered(changes: Sequence[Change], windows: Iterable[Window], cover: Change)
 
 
 def fault_lanes(faults: Sequence[FaultRecord], span: Span) -> list[Lane]:
-    """One lane per fault and target, and another one for an occurrence that overlaps the previous."""
+    """One lane per fault and target, and another one for an occurrence that overlaps the previous.
+
+    If those are too many, all targets share the lanes of their fault. A fault that hit nothing is left out.
+    """
     lanes: list[Lane] = []
-    for fault in sorted(faults, key=lambda fault: fault.injected_s):
-        name = f"{fault.fault} {fault.target}"
+    hits = [fault for fault in faults if fault.nodes]
+    is_crowded = len({(fault.fault, fault.target) for fault in hits}) > _FAULT_LANES
+    for fault in sorted(hits, key=lambda fault: (fault.fault if is_crowded else "", fault.injected_s)):
+        name = fault.fault if is_crowded else f"{fault.fault} {fault.target}"
         end_s = in_force_until_s(fault, span.end_s)
         segment = Segment(
             start_s=fault.injected_s,

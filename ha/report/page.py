@@ -22,6 +22,7 @@ from ha.report import anomalies, clients, repair_page, sites, text
 from ha.report.charts import Chart, charts, table
 from ha.report.conclusion import caveats, checks, conclusion
 from ha.report.counterexample import picture
+from ha.report.fault_text import MANY_FAULTS, tally
 from ha.report.finding import partial_outage, reactions, rival_clauses
 from ha.report.lanes import span_of
 from ha.report.markup import (
@@ -405,7 +406,8 @@ def _faults(result: Result) -> Markup:
     """Each fault with the evidence that it took effect and that it was undone."""
     if not result.faults:
         return el("p", "The experiment injects no fault.", class_="lead")
-    return fragment(_fault(fault, fold=len(result.faults) > _FAULTS_SHOWN) for fault in result.faults)
+    each = [_fault(fault, fold=len(result.faults) > _FAULTS_SHOWN) for fault in result.faults]
+    return folded(tally(result.faults), each) if len(each) >= MANY_FAULTS else fragment(each)
 
 
 def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
@@ -420,6 +422,11 @@ def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
         del facts[1]
     if fault.processes:
         facts.append(("processes", ", ".join(fault.processes)))
+    for field, wait in (("when", fault.when), ("until", fault.until)):
+        if wait is not None:
+            came = "after" if wait.has_come else "did not occur within"
+            place = f" on {wait.node}" if wait.node else ""
+            facts.append((field, f"{wait.moment}{place}: {came} {text.seconds(wait.waited_s)}"))
     facts += [(one.process, text.restarts([one])) for one in fault.restarts]
     facts += [(f"evidence, {victim}", text.evidence_details(seen)) for victim, seen in fault.evidence.items()]
     facts += [(f"undone, {victim}", text.evidence_details(seen)) for victim, seen in fault.undo_evidence.items()]

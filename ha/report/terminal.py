@@ -24,6 +24,7 @@ from ha.history import StepEvent
 from ha.history.result import Recovery, Result, Run, Unavailability
 from ha.report import anomalies, clients, repair, sites, text
 from ha.report.conclusion import Conclusion, caveats, checks, conclusion
+from ha.report.fault_text import MANY_FAULTS, tally
 from ha.report.finding import lost_nodes, partial_outage, reactions, rival_clauses
 from ha.report.lanes import Span, span_of
 from ha.report.presentation import presentation_of
@@ -139,6 +140,8 @@ def _faults(result: Result) -> list[Text]:
         return [
             Text(f"{first.fault} {nodes}, for good" + (f" (and {text.plural(others, 'more fault')})" if others else ""))
         ]
+    if len(result.faults) >= MANY_FAULTS and not first.is_permanent:
+        return [Text(tally(result.faults))]
     is_timed = first.undone_s is not None and not is_crash(first)
     lasting = f", for {text.seconds(in_force(first).length_s)}" if is_timed else ""
     more = f" (and {text.plural(len(result.faults) - 1, 'more fault')})" if len(result.faults) > 1 else ""

@@ -77,6 +77,7 @@ def fault_bands(faults: Iterable[FaultRecord], span: Span) -> list[Segment]:
             title=fault_title(fault),
         )
         for fault in faults
+        if fault.nodes
     ]
 
 
