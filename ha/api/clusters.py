@@ -136,6 +136,7 @@ class Cluster:
         bytes_per_s: float | None = None,
         rate: float | None = None,
         share: float | None = None,
+        files: str | None = None,
     ) -> Injection:
         """Inject a fault like ``ha chaos --detach``, and return as soon as there is evidence of its effect.
 

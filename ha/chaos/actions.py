@@ -252,10 +252,10 @@ class DisturbanceAction:
         return True in outbound | inbound  # refused connections matter only where none was open before
 
     async def inject(self, supervisor: Supervisor) -> Evidence:
-        return await supervisor.world.impose(self.disturbance)
+        return await supervisor.impose(self.disturbance)
 
     async def undo(self, supervisor: Supervisor) -> Evidence:
-        return await supervisor.world.lift(self.disturbance)
+        return await supervisor.lift(self.disturbance)
 
 
 def cut_links(actions: Iterable[Action]) -> list[Link]:

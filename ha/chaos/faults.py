@@ -148,7 +148,7 @@ ACTIONS: Mapping[FaultName, Callable[[Occurrence], Sequence[Action]]] = {
     "disk-full": _on_victims(lambda _, victim: DiskFull(victim.node, victim.process)),
     "disk-error": _on_victims(lambda _, victim: DiskError(victim.node, victim.process)),
     "slow-disk": _on_victims(lambda fault, victim: SlowDisk(victim.node, _required(fault.latency_s), victim.process)),
-    "bit-flip": _on_victims(lambda _, victim: BitFlip(victim.node, victim.process)),
+    "bit-flip": _on_victims(lambda fault, victim: BitFlip(victim.node, victim.process, fault.files)),
     "torn-write": _on_victims(lambda _, victim: TornWrite(victim.node, victim.process)),
     "clock-offset": _on_victims(lambda fault, victim: ClockOffset(victim.node, _required(fault.offset_s))),
     "clock-rate": _on_victims(lambda fault, victim: ClockRate(victim.node, _required(fault.rate))),

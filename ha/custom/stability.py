@@ -2,7 +2,8 @@
 
 A program may exit on purpose: when it loses its peers, once more to rejoin them, or while it cannot start yet. So an
 unplanned exit is a note. It fails the run if nothing had disturbed the system, or in a *crash loop*: after the last
-fault, the same node was ready and then exited, at least twice.
+fault, the same node was ready and then exited, at least twice. A program is right to exit while its disk is full,
+fails or is damaged. That is a note too.
 """
 
 from __future__ import annotations
@@ -23,10 +24,16 @@ from ha.history import ComponentExit, Event, FaultEvent, NodeReady, PhaseEvent, 
 from ha.history.result import FaultRecord, NodeRecord
 
 _FLAPS = 3
+_OF_DISKS = ("disk-full", "disk-error", "bit-flip")
 
 
 def check_exits(run: RecordedRun) -> Iterator[CheckResult]:
-    ends = [end for end in exits.unplanned(run.events, run.disturbances, run.nodes) if end.at_s > run.ready_s]
+    others = [one for one in run.disturbances if one.fault not in _OF_DISKS]
+    of_disks = [one for one in run.faults if one.fault in _OF_DISKS]
+    on_sound_disks = exits.unexplained(run.events, of_disks, run.nodes)
+    unplanned = [end for end in exits.unplanned(run.events, others, run.nodes) if end.at_s > run.ready_s]
+    ends = [end for end in unplanned if end in on_sound_disks]
+    stops = [end for end in unplanned if end not in on_sound_disks]
     first_s = min((one.injected_s for one in run.disturbances), default=inf)
     expected = run.scenario.experiment.expect.down
     early = [end for end in ends if end.at_s < first_s]
@@ -36,12 +43,15 @@ def check_exits(run: RecordedRun) -> Iterator[CheckResult]:
         if not any(matches(name, f"{end.node}/{end.process}") for name in expected)
     ]
     when = "without a fault" if early else "after the last fault"
+    notes = [f"Unplanned: {_describe(ends)}."] if ends != failing else []
+    if stops:
+        notes.append(f"On a faulty disk, {_describe(stops)}.")
     yield CheckResult(
         "crash",
         "no process exits without a fault, or keeps exiting after the last one",
         [Violation(_describe([end]), at_s=end.at_s) for end in failing],
         summary=f"{when}, {_describe(failing)}" if failing else "none",
-        notes=[f"Unplanned: {_describe(ends)}."] if ends != failing else [],
+        notes=notes,
     )
 
 

@@ -9,22 +9,27 @@ from math import inf
 
 import trio
 
-from ha.check.exits import STOPPED_BY_STEP
+from ha.check.exits import GRACE_S, STOPPED_BY_STEP
 from ha.custom.node import SET_UP_MARK
 from ha.custom.probes import describe_status
 from ha.spec.custom.system import SystemSpec
 from ha.system import NodePlan, Supervisor
 from ha.system.logs import log_end
-from ha.world import Evidence, HoldKind, ProcessExit, ProcessInfo, Signal
+from ha.world import BitFlip, DiskError, DiskFull, Disturbance, Evidence, HoldKind, ProcessExit, ProcessInfo, Signal
 from ha.world.real.world import RealWorld
 
 _BACKOFF_S = 0.5
 _STOP_GRACE_MIN_S = 5.0
 """A database writes a checkpoint before it exits."""
+_STARTS_WITH_DAMAGE = 3
 
 
 class SystemSupervisor(Supervisor):
-    """A process that a fault has ended starts again whatever the restart policy says: that is how the fault ends."""
+    """A process that a fault has ended starts again whatever the restart policy says: that is how the fault ends.
+
+    So does one that exits on a full, failing or damaged disk. A program is right to refuse damaged data, so after a
+    few attempts its node counts as switched off, until a fault of its disk ends.
+    """
 
     def __init__(self, world: RealWorld, system: SystemSpec, nodes: Mapping[str, NodePlan]) -> None:
         super().__init__(world, nodes, backoff_s=_BACKOFF_S, backoff_max_s=_BACKOFF_S)
@@ -38,6 +43,10 @@ class SystemSupervisor(Supervisor):
         """For each node, a description of the exits that no fault has asked for."""
         self.given_up: set[str] = set()
         """Nodes whose process has exited, and is not restarted."""
+        self._bad_disks: list[DiskFull | DiskError | BitFlip] = []
+        """A bit that could not be repaired stays here: the damage may have been copied."""
+        self._mended_at: dict[str, float] = {}
+        self._exits_with_damage: dict[str, int] = {}
 
     def is_set_up(self, node: str) -> bool:
         return self._marks[node].exists()
@@ -64,6 +73,7 @@ class SystemSupervisor(Supervisor):
 
     async def boot(self, node: str) -> ProcessInfo:
         self.given_up.discard(node)
+        self._exits_with_damage.pop(node, None)
         self._signalled.discard(node)
         return await super().boot(node)
 
@@ -77,6 +87,26 @@ class SystemSupervisor(Supervisor):
         evidence = await super().shut_down(node, process=process, grace_s=max(grace_s, _STOP_GRACE_MIN_S))
         sent = self._system.roles[self.nodes[node].role].stop_signal
         return {**evidence, "signal": sent} if evidence["signal"] == "SIGTERM" else evidence
+
+    async def impose(self, disturbance: Disturbance) -> Evidence:
+        if isinstance(disturbance, DiskFull | DiskError | BitFlip):
+            self._bad_disks.append(disturbance)  # first: the program may exit before the evidence arrives
+        return await super().impose(disturbance)
+
+    async def lift(self, disturbance: Disturbance) -> Evidence:
+        if not isinstance(disturbance, DiskFull | DiskError | BitFlip):
+            return await super().lift(disturbance)
+        node = disturbance.node
+        self._bad_disks.remove(disturbance)
+        self._mended_at[node] = trio.current_time()
+        try:
+            evidence = await super().lift(disturbance)
+        finally:
+            if self._exits_with_damage.pop(node, 0) >= _STARTS_WITH_DAMAGE:
+                await self._start_first(node)
+        if evidence.get("bit") == "overwritten":
+            self._bad_disks.append(disturbance)
+        return evidence
 
     async def _expect_exit(self, node: str) -> None:
         if await self.world.processes(node):
@@ -93,6 +123,13 @@ class SystemSupervisor(Supervisor):
         what = "program" if self.is_set_up(node) else "set-up"
         status = describe_status(-end.signal if end.signal else end.code or 0)
         self.exits[node].append(f"the {what} of {node} ended with {status}")
+        faults = {type(one) for one in self._bad_disks if one.node == node}
+        if faults == {BitFlip}:
+            self._exits_with_damage[node] = self._exits_with_damage.get(node, 0) + 1
+            if self._exits_with_damage[node] >= _STARTS_WITH_DAMAGE:
+                self._off.add(node)
+        if faults or trio.current_time() < self._mended_at.get(node, -inf) + GRACE_S:
+            return self.is_on(node)
         if policy == "never" or (policy == "on-failure" and end.code == 0):
             self.given_up.add(node)
         return node not in self.given_up

@@ -153,8 +153,8 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     "bit-flip": FaultKind(
         "flips one bit of the durable data. Undoing it restores the bit, like a scrub from a mirror",
         "the file, the byte and the bit. A checksum finds it when a restarted process reads the file",
+        optional=("files",),
         disk=True,
-        ours_only="needs the journal of our own members",
     ),
     "wipe-disk": FaultKind(
         "SIGKILL, and the loss of all data on the disk. The process comes back with an empty disk",
@@ -224,6 +224,7 @@ def check_fields(fault: Fault, path: str, report: Report) -> None:
         "offset": fault.offset_s,
         "rate": fault.rate,
         "share": fault.share,
+        "files": fault.files,
     }
     own = (*kind.required, *kind.optional)
     for name, value in given.items():
@@ -243,6 +244,8 @@ def check_fields(fault: Fault, path: str, report: Report) -> None:
     least, most = _SHARES.get(fault.fault, (0, 1))
     if fault.share is not None and not least <= fault.share <= most:
         report(f"{path}.share", f"found {fault.share:g}", allowed=f"for {fault.fault}, {least:g} to {most:g}")
+    if fault.files is not None and ("{" in fault.files or {"", ".", "..", "**"} & set(fault.files.split("/"))):
+        report(f"{path}.files", f"found {fault.files!r}", allowed="a relative pattern such as *.wal or base/*/*")
     if fault.source is not None:
         _check_source(fault, fault.source, f"{path}.from", report)
 

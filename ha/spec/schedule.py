@@ -178,6 +178,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             "that is left. 0.1 is 10 %."
         ),
     ] = None
+    files: Annotated[
+        str | None,
+        Meta(
+            description="bit-flip: a pattern for the end of the file's path, such as `*.wal` or `base/*/*`. Default: "
+            "all files that the program has written since its set-up."
+        ),
+    ] = None
 
     @property
     def is_within_target(self) -> bool:

@@ -20,7 +20,18 @@ import trio
 from ha.concurrency import gather
 from ha.history.result import NodeRecord
 from ha.spec.sites import Site
-from ha.world import Credentials, Evidence, HoldKind, Holds, NotAttestedError, ProcessExit, ProcessInfo, Signal, World
+from ha.world import (
+    Credentials,
+    Disturbance,
+    Evidence,
+    HoldKind,
+    Holds,
+    NotAttestedError,
+    ProcessExit,
+    ProcessInfo,
+    Signal,
+    World,
+)
 
 _EXIT_POLL_S = 0.1
 
@@ -164,6 +175,13 @@ class Supervisor:
     async def signal(self, node: str, signal: Signal, *, process: str | None = None) -> Evidence:
         """Signal one process of a node, or all of them. See `World.signal`."""
         return await self.world.signal(node, signal, process=process)
+
+    async def impose(self, disturbance: Disturbance) -> Evidence:
+        """See `World.impose`. A system may need to know why its processes exit."""
+        return await self.world.impose(disturbance)
+
+    async def lift(self, disturbance: Disturbance) -> Evidence:
+        return await self.world.lift(disturbance)
 
     async def expect_exits(self, node: str, process: str | None) -> None:
         """Note that a step is about to end a process, or with None all of a node. Their exits are no crashes."""

@@ -88,6 +88,11 @@ class BitFlip(msgspec.Struct, frozen=True, tag=True):
 
     node: str
     process: str | None = None
+    files: str | None = None
+    """A pattern for the end of the file's path, as for `pathlib.PurePath.match`."""
+
+    def describe_miss(self) -> str:
+        return f"nothing durable on the disk of {self.node}" + (f" matches {self.files!r}" if self.files else "")
 
 
 class ClockOffset(msgspec.Struct, frozen=True, tag=True):

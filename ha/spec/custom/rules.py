@@ -32,7 +32,6 @@ _CLOCKS = "a foreign program reads the clock of the machine"
 UNSUPPORTED_FAULTS: Mapping[FaultName, str] = {
     "disk-full": "only the syncs of a foreign program are intercepted, not its writes",
     "torn-write": "only the syncs of a foreign program are intercepted, not its writes",
-    "bit-flip": "ha does not know the files of a foreign program",
     "clock-offset": _CLOCKS,
     "clock-rate": _CLOCKS,
 }

@@ -1,23 +1,29 @@
 """Changes to files that the process using them does not make: a flipped bit, and the loss of all files.
 
-The page cache is shared, so the process reads the changed bytes from now on. What it has in memory is unaffected. Files
-end with zeros that are not content yet (`ha.world.real.disk`); bits are flipped only before them.
+The page cache is shared, so the process reads the changed bytes from now on. What it has in memory is unaffected. A bit
+is flipped only in a byte that is not zero, because programs fill their files with zeros in advance.
 
-A bit is repaired only while the bytes around it are unchanged. If the file was replaced, truncated or rewritten there,
-flipping the bit again would corrupt it. The file is held open, so that no new file can have the same inode.
+A bit is repaired only while its block is unchanged, apart from appended data. If the file was replaced, truncated or
+rewritten there, flipping the bit again would corrupt it. The file is held open, so that no new file can have the same
+inode.
 """
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 
 from ha.world.real.disk import TEMPORARY
 from ha.world.real.folders import remove_tree, unlock_tree
 
-_CONTEXT_BYTES = 64
+SET_UP_MARK = "set-up"
+"""On the disk of a user's program. Older files were written by ha or by the set-up, and not by the program."""
+_BLOCK_BYTES = 4096
+_CHUNK_BYTES = 64 * _BLOCK_BYTES
 
 
 class FlippedBit:
@@ -26,8 +32,8 @@ class FlippedBit:
     def __init__(self, name: str, path: Path, size_bytes: int, offset: int, bit: int) -> None:
         """`name`: the path below the disks of the node. `size_bytes`: length of the content."""
         self.name, self.offset, self.bit = name, offset, bit
-        self._path = path
-        self._begin, self._end = max(0, offset - _CONTEXT_BYTES), min(size_bytes, offset + _CONTEXT_BYTES)
+        self._begin = offset - offset % _BLOCK_BYTES
+        self._end = min(size_bytes, self._begin + _BLOCK_BYTES)
         self._fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
         self._flip()
         status = os.fstat(self._fd)
@@ -37,13 +43,12 @@ class FlippedBit:
     def repair(self) -> bool:
         """Flip the bit back. Returns False when it no longer exists. May be called once."""
         try:
-            status = self._path.stat()
-            if self._inode != (status.st_dev, status.st_ino) or self._read_context() != self._expected:
+            status = os.fstat(self._fd)
+            # A small file, such as a counter, may have been rewritten with just the value that the flip gave it.
+            is_rewritten = status.st_size == len(self._expected) and status.st_mtime_ns != self._flipped_ns
+            if not status.st_nlink or is_rewritten or self._read_context() != self._expected:
                 return False
             self._flip()
-        except FileNotFoundError:
-            return False
-        else:
             return True
         finally:
             os.close(self._fd)
@@ -51,25 +56,57 @@ class FlippedBit:
     def expect_flip(self, other: FlippedBit) -> None:
         """Update the expected bytes after another bit was flipped, perhaps near this one."""
         if other._inode == self._inode and self._begin <= other.offset < self._end:
+            self._flipped_ns = other._flipped_ns
             self._expected[other.offset - self._begin] ^= 1 << other.bit
 
     def _flip(self) -> None:
         byte = os.pread(self._fd, 1, self.offset)[0] ^ (1 << self.bit)
         os.pwrite(self._fd, bytes([byte]), self.offset)
+        self._flipped_ns = os.fstat(self._fd).st_mtime_ns
         os.fdatasync(self._fd)
 
     def _read_context(self) -> bytes:
         return os.pread(self._fd, self._end - self._begin, self._begin)
 
 
-def flip_bit(disks: Path, process: str | None, random: Random) -> FlippedBit | None:
-    """Flip a random bit in the files of one process, or of all below `disks`. Returns None when there is no data."""
-    files = list(_files(disks, process))
-    if not files:
-        return None
-    path, size_bytes = random.choice(files)
-    name = str(path.relative_to(disks))
-    return FlippedBit(name, path, size_bytes, random.randrange(size_bytes), random.randrange(8))
+def flip_bit(disks: Path, process: str | None, random: Random, files: str | None = None) -> FlippedBit | None:
+    """Flip a random bit in the files of one process, or of all below `disks`. Returns None when there is no data.
+
+    `files`: see `ha.world.BitFlip`. Each byte is equally likely, so a log of data is hit more often than a pid file.
+    """
+    chunks = [(path, *chunk) for path in _written_files(disks, process, files) for chunk in _chunks(path)]
+    while chunks:
+        path, start, _ = chunks.pop(random.choices(range(len(chunks)), [count for _, _, count in chunks])[0])
+        with suppress(FileNotFoundError, PermissionError, IndexError), path.open("rb") as file:  # it may be gone by now
+            data = os.pread(file.fileno(), _CHUNK_BYTES, start).rstrip(b"\0")
+            offset = random.choice([at for at, byte in enumerate(data, start) if byte])
+            return FlippedBit(str(path.relative_to(disks)), path, start + len(data), offset, random.randrange(8))
+    return None
+
+
+def _written_files(disks: Path, process: str | None, pattern: str | None) -> Iterator[Path]:
+    for disk in sorted(disks.glob(process or "*")):
+        mark = disk / SET_UP_MARK
+        since_ns = mark.stat().st_mtime_ns if mark.exists() else 0
+        for path in sorted(Path(folder, name) for folder, _, names in os.walk(disk) for name in names):
+            with suppress(FileNotFoundError):
+                is_chosen = path.relative_to(disk).match(pattern) if pattern else path.stat().st_mtime_ns > since_ns
+                if is_chosen and path.is_file() and not (path.is_symlink() or path == mark or path.suffix == TEMPORARY):
+                    yield path
+
+
+def _chunks(path: Path) -> Iterator[tuple[int, int]]:
+    """Yield where each chunk with data starts, and how many of its bytes are not zero."""
+    try:
+        with path.open("rb", buffering=0) as file:
+            while True:
+                start = file.seek(file.tell(), os.SEEK_DATA)
+                data = file.read(_CHUNK_BYTES)
+                if count := len(data) - data.count(0):
+                    yield start, count
+    except OSError as error:
+        if error.errno not in (errno.ENXIO, errno.ENOENT, errno.EACCES):  # ENXIO: the end of the data
+            raise
 
 
 def wipe_files(disks: Path, process: str | None) -> dict[str, int]:

@@ -53,6 +53,7 @@ class Disturbances:
         self._active: list[protocol.ActiveDisturbance] = []
         self._clocks: dict[str, ClockSkew] = {}
         self._flipped: list[tuple[BitFlip, FlippedBit]] = []
+        self._flip_lock = trio.Lock()
         self._last_number = 0
         self._apply_lock = trio.Lock()
 
@@ -62,8 +63,8 @@ class Disturbances:
         require_nodes(nodes, self._nodes)
         evidence: dict[str, object] = {"in_force": describe(disturbance)}
         if isinstance(disturbance, BitFlip):
-            await trio.lowlevel.checkpoint()
-            return evidence | self._flip_bit(disturbance)
+            async with self._flip_lock:
+                return evidence | await trio.to_thread.run_sync(self._flip_bit, disturbance)  # it reads all files
         if isinstance(disturbance, ClockDisturbance):
             evidence["clock_before"] = self._change_clock(disturbance, self._clock(disturbance.node).impose)
         self._last_number += 1
@@ -86,8 +87,8 @@ class Disturbances:
         """See `ha.world.World`."""
         evidence: dict[str, object] = {"lifted": describe(disturbance)}
         if isinstance(disturbance, BitFlip):
-            await trio.lowlevel.checkpoint()
-            return evidence | {"bit": "repaired" if self._repair_bit(disturbance) else "overwritten"}
+            async with self._flip_lock:
+                return evidence | {"bit": "repaired" if self._repair_bit(disturbance) else "overwritten"}
         active = self._active.pop(index_in_force(disturbance, [one.disturbance for one in self._active]))
         if isinstance(disturbance, ClockDisturbance):
             clock = self._clock(disturbance.node)
@@ -133,9 +134,9 @@ class Disturbances:
         return before
 
     def _flip_bit(self, disturbance: BitFlip) -> dict[str, object]:
-        flipped = flip_bit(self._disks / disturbance.node, disturbance.process, self._random)
+        flipped = flip_bit(self._disks / disturbance.node, disturbance.process, self._random, disturbance.files)
         if flipped is None:
-            raise NotAttestedError(f"nothing durable on the disk of {disturbance.node}")
+            raise NotAttestedError(disturbance.describe_miss())
         self._expect_flip(flipped)
         self._flipped.append((disturbance, flipped))
         return {"file": flipped.name, "byte": flipped.offset, "bit": flipped.bit}

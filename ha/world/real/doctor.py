@@ -109,7 +109,7 @@ def _check_namespaces() -> Finding:
 
 def _check_seccomp() -> Finding:
     if (refusal := seccomp.probe()) is not None:
-        advice = "for faults of disks and clocks on real programs, and commands in Pods; in WSL2, set networkingMode=nat"
+        advice = "for disk and clock faults on real programs, and commands in Pods; in WSL2, set networkingMode=nat"
         return Finding(what="seccomp", grade="warning", found=refusal, advice=advice)
     return Finding(what="seccomp", grade="ok", found="system calls can be intercepted")
 

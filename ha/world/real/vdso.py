@@ -23,40 +23,40 @@ from pathlib import Path
 from ha.world.real.linux import open_memory
 
 LISTING = """\
-                 | clock_gettime:
+                   | clock_gettime:
 83ff0b0f8781000000 |     cmp edi, 11; ja true_clock
-b821090000       |     mov eax, 0x921  # the wall clocks: REALTIME, REALTIME_COARSE, REALTIME_ALARM, TAI
-0fa3f87377       |     bt eax, edi; jnc true_clock
-56e8710000005e   |     push rsi; call true_clock; pop rsi
-85c07525         |     test eax, eax; jnz 1f
-b900ca9a3b       |     mov ecx, 1000000000
-488b06480fafc1   |     mov rax, [rsi]; imul rax, rcx
-48034608         |     add rax, [rsi + 8]
-4803057b000000   |     add rax, [rip + offset_ns]
-31d248f7f1       |     xor edx, edx; div rcx
-48890648895608   |     mov [rsi], rax; mov [rsi + 8], rdx
-31c0             |     xor eax, eax
-c3               | 1:  ret
-                 | gettimeofday:
-4885f67404       |     test rsi, rsi; jz 1f
-48832600         |     and qword ptr [rsi], 0  # the time zone
-4885ff741c       | 1:  test rdi, rdi; jz 1f
-4889fe31ff       |     mov rsi, rdi; xor edi, edi
-56e8a3ffffff5e   |     push rsi; call clock_gettime; pop rsi
-8b460831d2       |     mov eax, [rsi + 8]; xor edx, edx
-b9e8030000f7f1   |     mov ecx, 1000; div ecx
-48894608         |     mov [rsi + 8], rax
-31c0c3           | 1:  xor eax, eax; ret
-                 | time:
-575050           |     push rdi; push rax; push rax  # room for a timespec
-4889e631ff       |     mov rsi, rsp; xor edi, edi
-e882ffffff       |     call clock_gettime
-585a5f           |     pop rax; pop rdx; pop rdi
-4885ff7403       |     test rdi, rdi; jz 1f
-488907           |     mov [rdi], rax
-c3               | 1:  ret
-                 | true_clock:
-b8e40000000f05c3 |     mov eax, 228; syscall; ret  # see _shortcut
+b821090000         |     mov eax, 0x921  # the wall clocks: REALTIME, REALTIME_COARSE, REALTIME_ALARM, TAI
+0fa3f87377         |     bt eax, edi; jnc true_clock
+56e8710000005e     |     push rsi; call true_clock; pop rsi
+85c07525           |     test eax, eax; jnz 1f
+b900ca9a3b         |     mov ecx, 1000000000
+488b06480fafc1     |     mov rax, [rsi]; imul rax, rcx
+48034608           |     add rax, [rsi + 8]
+4803057b000000     |     add rax, [rip + offset_ns]
+31d248f7f1         |     xor edx, edx; div rcx
+48890648895608     |     mov [rsi], rax; mov [rsi + 8], rdx
+31c0               |     xor eax, eax
+c3                 | 1:  ret
+                   | gettimeofday:
+4885f67404         |     test rsi, rsi; jz 1f
+48832600           |     and qword ptr [rsi], 0  # the time zone
+4885ff741c         | 1:  test rdi, rdi; jz 1f
+4889fe31ff         |     mov rsi, rdi; xor edi, edi
+56e8a3ffffff5e     |     push rsi; call clock_gettime; pop rsi
+8b460831d2         |     mov eax, [rsi + 8]; xor edx, edx
+b9e8030000f7f1     |     mov ecx, 1000; div ecx
+48894608           |     mov [rsi + 8], rax
+31c0c3             | 1:  xor eax, eax; ret
+                   | time:
+575050             |     push rdi; push rax; push rax  # room for a timespec
+4889e631ff         |     mov rsi, rsp; xor edi, edi
+e882ffffff         |     call clock_gettime
+585a5f             |     pop rax; pop rdx; pop rdi
+4885ff7403         |     test rdi, rdi; jz 1f
+488907             |     mov [rdi], rax
+c3                 | 1:  ret
+                   | true_clock:
+b8e40000000f05c3   |     mov eax, 228; syscall; ret  # see _shortcut
 """
 """The stub's bytes, and their source for the GNU assembler. A test compares the two."""
 OFFSET_AT = 176

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable, Iterable
+from pathlib import PurePosixPath
 from random import Random
 from typing import TypeAlias
 
@@ -220,9 +221,10 @@ class SimDisk:
         self.files.clear()
         return lost
 
-    def flip_bit(self) -> FlippedBit | None:
+    def flip_bit(self, files: str | None = None) -> FlippedBit | None:
         """Flip a random durable bit. Returns None when there is no durable data."""
         candidates = [(path, inode) for path, inode in sorted(self.files.items()) if inode.durable]
+        candidates = [(path, inode) for path, inode in candidates if PurePosixPath(path).match(files or "*")]
         if not candidates:
             return None
         path, inode = self.random.choice(candidates)

@@ -117,10 +117,10 @@ class SimDisturbances:
                 yield disk
 
     def _flip_bit(self, disturbance: BitFlip) -> FlippedBit:
-        flips = (disk.flip_bit() for disk in self._affected_disks(disturbance))
+        flips = (disk.flip_bit(disturbance.files) for disk in self._affected_disks(disturbance))
         flipped = next((flip for flip in flips if flip is not None), None)
         if flipped is None:
-            raise NotAttestedError(f"nothing durable on the disk of {disturbance.node}")
+            raise NotAttestedError(disturbance.describe_miss())
         return flipped
 
     def _change_clock(
