@@ -21,9 +21,11 @@ from ha.world import (
     Link,
     NotAttestedError,
     PacketLoss,
+    Random,
     Refuse,
     SlowDisk,
     Throttle,
+    TornWrite,
 )
 
 _STOP_GRACE_S = 1.0
@@ -63,7 +65,7 @@ class _VictimAction:
 
 @dataclass(frozen=True, slots=True)
 class KillAction(_VictimAction):
-    """SIGKILL, like a power cut (a whole node) or the OOM killer (one process).
+    """SIGKILL to a whole node, or to one process, as by the OOM killer.
 
     A node stays down until this is undone. A single process is restarted by the first process of its node, or
     else by the init system. Undoing waits for that.
@@ -84,6 +86,52 @@ class KillAction(_VictimAction):
         if self.boot_delay_s:
             await trio.sleep(self.boot_delay_s)
         return await supervisor.release("down", self.victim.node, None)
+
+
+class PowerCutAction(KillAction):
+    """The kill of a whole node, which also loses what it had not synced."""
+
+    async def inject(self, supervisor: Supervisor) -> Evidence:
+        evidence = await _cut_power(supervisor, self.victim)
+        of_real_program = evidence.get("bytes_lost", 0)
+        assert isinstance(of_real_program, int)
+        return {**evidence, "bytes_lost": of_real_program + await supervisor.world.drop_unsynced(self.victim.node)}
+
+
+class TornWriteAction:
+    """Our own programs tear each write until this is undone. A real program loses power, and stays down until then."""
+
+    def __init__(self, victim: Victim, random: Random, *, is_permanent: bool) -> None:
+        self._victim, self._random, self._is_permanent = victim, random, is_permanent
+        self._acts_as: Action = DisturbanceAction(str(victim), TornWrite(victim.node, victim.process))
+
+    def __str__(self) -> str:
+        return str(self._victim)
+
+    def disables(self, core: Collection[str], members: Collection[str]) -> bool:
+        return self._acts_as.disables(core, members)
+
+    async def inject(self, supervisor: Supervisor) -> Evidence:
+        if not supervisor.world.power.covers(self._victim.node):
+            return await self._acts_as.inject(supervisor)
+        self._acts_as = StopAction(self._victim)
+        if self._is_permanent and self._victim.process is None:
+            supervisor.lose(self._victim.node, "down")
+        return await _cut_power(supervisor, self._victim, self._random.getrandbits(64))
+
+    async def undo(self, supervisor: Supervisor) -> Evidence:
+        return await self._acts_as.undo(supervisor)
+
+
+async def _cut_power(supervisor: Supervisor, victim: Victim, tear_seed: int | None = None) -> Evidence:
+    node, process = victim.node, victim.process
+
+    async def kill() -> Evidence:
+        killed = supervisor.power_off(node) if process is None else supervisor.signal(node, "kill", process=process)
+        return await _unless_down(killed)
+
+    await supervisor.hold("down", node, process)
+    return await supervisor.world.power.cut(node, kill, tear_seed)
 
 
 class WipeDiskAction(KillAction):

@@ -11,9 +11,11 @@ from ha.chaos.actions import (
     DisturbanceAction,
     KillAction,
     PauseAction,
+    PowerCutAction,
     ResetAction,
     RestartAction,
     StopAction,
+    TornWriteAction,
     WipeDiskAction,
 )
 from ha.chaos.targets import Victim
@@ -35,7 +37,6 @@ from ha.world import (
     Refuse,
     SlowDisk,
     Throttle,
-    TornWrite,
 )
 from ha.world.disturbances import LinkDisturbance
 
@@ -131,7 +132,7 @@ def _required(value: T | None) -> T:
 
 ACTIONS: Mapping[FaultName, Callable[[Occurrence], Sequence[Action]]] = {
     "kill": _kill,
-    "power-cut": _kill,
+    "power-cut": lambda one: [PowerCutAction(victim) for victim in one.victims],
     "stop": lambda one: [StopAction(victim) for victim in one.victims],
     "pause": lambda one: [PauseAction(victim) for victim in one.victims],
     "restart": lambda one: [RestartAction(victim) for victim in one.victims],
@@ -149,7 +150,7 @@ ACTIONS: Mapping[FaultName, Callable[[Occurrence], Sequence[Action]]] = {
     "disk-error": _on_victims(lambda _, victim: DiskError(victim.node, victim.process)),
     "slow-disk": _on_victims(lambda fault, victim: SlowDisk(victim.node, _required(fault.latency_s), victim.process)),
     "bit-flip": _on_victims(lambda fault, victim: BitFlip(victim.node, victim.process, fault.files)),
-    "torn-write": _on_victims(lambda _, victim: TornWrite(victim.node, victim.process)),
+    "torn-write": lambda one: [TornWriteAction(victim, one.random, is_permanent=one.fault.is_permanent) for victim in one.victims],
     "clock-offset": _on_victims(lambda fault, victim: ClockOffset(victim.node, _required(fault.offset_s))),
     "clock-rate": _on_victims(lambda fault, victim: ClockRate(victim.node, _required(fault.rate))),
 }

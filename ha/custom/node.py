@@ -21,9 +21,10 @@ from ha.spec.custom.system import PROBE_COMMAND_TIMEOUT_S
 from ha.world import Host
 from ha.world.real.disk import RealDisk
 from ha.world.real.folders import remove_tree
+from ha.world.real.listener import Listener
 from ha.world.real.namespaces.identity import SHARED_MEMORY, become_ordinary_user
 from ha.world.real.process_tree import ProcessTree, exit_like, open_process_tree
-from ha.world.real.sync_interception import answer_syncs
+from ha.world.real.sync_interception import DiskCalls
 
 PROGRAM = f"{__name__}:serve"
 DATA = "data"
@@ -90,23 +91,32 @@ async def _start_services(host: Host, config: Config, tree: ProcessTree, service
             return Response(200, msgspec.json.encode(result))
         return Response(504)
 
-    if config.disk_faults:
-        assert isinstance(host.disk, RealDisk), "a user's system runs only in the real world"
-        try:
-            await services.start(answer_syncs, host.disk.faults)
-        except OSError as error:
-            host.log("faults cannot reach the disk of this program", error=str(error))
     if config.probes:
         await services.start(serve_http, await host.net.listen(PROBE_PORT), run_probe)
+
+
+def _intercept(host: Host, config: Config) -> DiskCalls:
+    assert isinstance(host.disk, RealDisk), "a user's system runs only in the real world"
+    listener = Listener()
+    calls = DiskCalls(listener, host.disk.faults, Path(config.disk))
+    calls.is_setting_up = True
+    try:
+        listener.run_in_thread()
+    except OSError as error:
+        host.log("faults cannot reach the disk of this program", error=str(error))
+    return calls
 
 
 async def _run_program(host: Host, config: Config, tree: ProcessTree, stopping: trio.CancelScope) -> int:
     """Returns the status of the program, or that of a set-up that failed."""
     program = None
+    calls = _intercept(host, config) if config.disk_faults else None
     try:
         with stopping:
             if status := await _set_up(config, tree):
                 return status
+            if calls is not None:
+                calls.is_setting_up = False
             program = tree.start(config.command)
             return await tree.wait_daemon(program)
     except OSError as error:

@@ -21,7 +21,7 @@ from ha.spec.custom.polling import pause_s
 from ha.spec.custom.system import SystemSpec
 from ha.spec.custom.templates import Scope
 from ha.spec.expect import CLUSTER
-from ha.spec.faults import FAULT_KINDS
+from ha.spec.faults import needs_listener
 from ha.system import EventLog, Findings, NotReadyError, StartFailedError, StepCall, Supervisor, System
 from ha.workload import Context, Driver
 from ha.world import Credentials, Evidence, Host, Random, World
@@ -178,7 +178,7 @@ class _Custom:
     ) -> RunningSystem:
         assert topology.system is not None, "see ha.systems"
         assert isinstance(world, RealWorld), "ha.spec refuses to simulate a user's programs"
-        disk_faults = experiments is None or any(FAULT_KINDS[f.fault].disk for one in experiments for f in one.faults)
+        disk_faults = experiments is None or any(needs_listener(f) for one in experiments for f in one.faults)
         counts_lateness = any(map(workloads.requires_rate, experiments or ()))
         return RunningSystem(world, topology.system, disk_faults=disk_faults, counts_lateness=counts_lateness)
 

@@ -159,6 +159,7 @@ class _Command:
             stack.callback(lambda: self._call.write(_read_now(output)))  # a pipe holds no more than one chunk
             async with background(partial(self._copy, output), partial(self._serve, requests), self._watch):
                 end = await self._execute(config)
+                self._world.power.sync_disks(self._node)  # the syncs of a command are not intercepted
                 await self._lock.acquire()  # no change is left half applied
             if problem := await self._apply():
                 raise StepFailedError(f"the command on {self._node} {problem}")

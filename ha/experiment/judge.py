@@ -141,6 +141,21 @@ def _overdue_notes(observed: Observed) -> Iterator[str]:
         yield f"Killed, because it had not stopped after {after_s} s: {process} on {', '.join(sorted(names))}."
 
 
+def _limit_notes(run: RecordedRun) -> Iterator[str]:
+    """Name what kept a fault from having its whole effect."""
+    limits = [
+        (event.fault, limit, victim)
+        for event in run.events
+        if isinstance(event, FaultEvent)
+        for victim, seen in event.evidence.items()
+        if isinstance(seen, dict)
+        for limit in seen.get("limits", ())
+    ]
+    for fault, limit in dict.fromkeys(one[:2] for one in limits):
+        victims = sorted({one[2] for one in limits if one[:2] == (fault, limit)})
+        yield f"At a {fault} of {', '.join(victims)}, {limit}."
+
+
 def _examine(
     system: System, run: RecordedRun, observed: Observed, limits: list[Claim], repaired: Repair | None, *, is_real: bool
 ) -> _Examined:
@@ -158,6 +173,7 @@ def _examine(
     notes = list(dict.fromkeys(note for one in results for note in one.notes))
     notes += repair.step_notes(run.events)
     notes += _overdue_notes(observed)
+    notes += _limit_notes(run)
     return _Examined(decision, standards.listed(claimed), checks, notes, busy.sign if busy else None, down)
 
 

@@ -171,6 +171,7 @@ class _Run:
                 record.phase("load")
                 await load.set_up()
                 await self._supervisor.wait_load_due()
+                world.power.sync_disks()  # as in a cluster that was installed some time ago
                 end_s, core_failed = await self._disturb(host, load)
                 start_s = load.started_s
                 load_s = record.now_s() - start_s

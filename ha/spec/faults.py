@@ -163,11 +163,10 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
         ours_only="needs members that rejoin by themselves",
     ),
     "torn-write": FaultKind(
-        "stops every write in the middle and kills its process",
-        "every process confirms it; the torn writes",
-        cuts_power=True,
+        "stops every write in the middle and kills its process. For a real program, a power cut that keeps a prefix "
+        "of the unsynced data",
+        "every process confirms it; the torn writes. For a real program, the bytes that each file lost and kept",
         disk=True,
-        ours_only=_INSIDE_ONLY,
     ),
     "clock-offset": FaultKind(
         "makes the wall clock of a node jump, forward or back",
@@ -198,6 +197,11 @@ MOMENTS: Mapping[MomentName, LogLine] = {
 def is_crash(fault: Fault) -> bool:
     """Report whether a fault kills single processes, which are restarted whatever its `for` is."""
     return fault.fault in ("kill", "wipe-disk") and fault.target.component is not None
+
+
+def needs_listener(fault: Fault) -> bool:
+    """Report whether the system calls of real programs must be intercepted from their start."""
+    return FAULT_KINDS[fault.fault].disk or fault.fault == "power-cut" or fault.counts_calls
 
 
 def crash_hint(fault: Fault) -> str:

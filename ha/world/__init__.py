@@ -50,6 +50,7 @@ from ha.world.disturbances import (
 )
 from ha.world.holds import HoldKind, Holds
 from ha.world.network import Address, CopyResult, Dialler, Listener, Network, Stream, with_tls
+from ha.world.power import Power
 from ha.world.termination import Termination
 from ha.world.tls import EXPIRED, Authority, Credentials, Identity, url
 
@@ -359,6 +360,9 @@ class World(Protocol):
 
     @property
     def name(self) -> Literal["real", "sim"]: ...
+
+    @property
+    def power(self) -> Power: ...
 
     def address(self, node: str) -> str:
         """The IP address of a node."""

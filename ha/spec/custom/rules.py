@@ -31,7 +31,6 @@ _ROLE_LENGTH_MAX = 60
 _CLOCKS = "a foreign program reads the clock of the machine"
 UNSUPPORTED_FAULTS: Mapping[FaultName, str] = {
     "disk-full": "only the syncs of a foreign program are intercepted, not its writes",
-    "torn-write": "only the syncs of a foreign program are intercepted, not its writes",
     "clock-offset": _CLOCKS,
     "clock-rate": _CLOCKS,
 }

@@ -32,6 +32,7 @@ _TABLE: dict[str, tuple[int, int | None]] = {
     "io_setup": (206, 0),
     "io_uring_setup": (425, 425),
     "open": (2, None),
+    "creat": (85, None),
     "openat": (257, 56),
     "openat2": (437, 437),
     "truncate": (76, 45),

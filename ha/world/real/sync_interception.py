@@ -1,135 +1,138 @@
 """Disk faults for a program of another project, such as the real etcd.
 
-Before the process executes the program, it installs a seccomp filter. From then on the kernel suspends each fsync(2)
-and fdatasync(2) of the program, and notifies a helper process (seccomp_unotify(2)). The helper delays the call, lets it
-fail, or lets it continue. This needs no privileges, but Linux 5.5. It costs the program about 0.1 ms per sync, so it is
-only used where faults may hit the disk.
-
-The helper is a fork of the process from before execve(2), and takes over its connection to the zygote. So disturbances
-reach the program like any other process. The helper belongs to the process group of the node, and is killed and paused
-with it. It dies with the program. Rejected: ptrace(2) (stops the program at every signal), and ``LD_PRELOAD`` (Go
-programs do not call the C library).
-
-A process that starts programs as its children needs no helper: it answers them itself (`answer_syncs`).
+The kernel suspends each sync of the program, and notifies its `Listener`. The call passes three stages: the supervisor
+may hold it as the moment of a fault, a slow disk delays it, and then it fails, continues, or waits for a power cut
+(`ha.world.real.power`). This costs the program some time per sync, so it is only used where faults may hit the disk.
 """
 
 from __future__ import annotations
 
 import errno
-import heapq
-import os
-import select
-import signal
 import socket
+import tempfile
 import time
-import traceback
-from typing import NoReturn
+from pathlib import Path
 
-import trio
+import msgspec
 
 from ha.world.real import seccomp
 from ha.world.real.disk import DiskFaults
 from ha.world.real.disturbances import ProcessDisturbances
-from ha.world.real.lifeline import die_with_parent, set_process_title
+from ha.world.real.listener import Listener
+from ha.world.real.power.ledger import CALLS, RENAMES, SYNCS, Ledger
+from ha.world.real.power.supply import Message, address_in, receive
 from ha.world.real.zygote import protocol
 
+_FAILING = ("fsync", "fdatasync", "msync")
+_POLL_S = 0.01
+"""How soon a delayed sync notices that the disk is fast again."""
 
-def intercept_syncs(zygote: socket.socket, disturbances: ProcessDisturbances, faults: DiskFaults) -> None:
-    """Intercept the syncs of the program that this process is about to execute.
 
-    `zygote` is the connection of this process, which the helper takes over. Raises OSError if the kernel does not
-    support it.
+def intercept_syncs(listener: Listener, zygote: socket.socket, disturbances: ProcessDisturbances) -> None:
+    """Run a listener for the program that this process is about to execute. Raises OSError.
+
+    Its helper takes over `zygote`, the connection of this process. So disturbances reach the program like any other
+    process. The helper is killed and paused with the program.
     """
-    parent, notifications = os.getpid(), seccomp.intercept("fsync", "fdatasync")
-    if os.fork() == 0:
-        try:
-            die_with_parent(parent)
-            _Helper(notifications, zygote, disturbances, faults).run()
-        except BaseException:  # noqa: BLE001  (the process ends here, whatever it was)
-            traceback.print_exc()
-        finally:
-            os._exit(1)
-    os.close(notifications)
+    frames = protocol.FrameDecoder(protocol.MESSAGES)
+
+    def apply() -> None:
+        zygote.setblocking(True)
+        for message in frames.feed(zygote.recv(65536)):
+            if isinstance(message, protocol.SetDisturbances):
+                zygote.sendall(protocol.encode_frame(disturbances.apply(message)))
+
+    listener.readers[zygote.fileno()] = apply
+    listener.run_in_helper("etcd-disk")
 
 
-async def answer_syncs(faults: DiskFaults, *, task_status: trio.TaskStatus[None]) -> None:
-    """Apply disk faults to the syncs of all children that this process starts from now on.
+class DiskCalls:
+    """Adds the calls of the disk to a listener. `disk`: ``disks/<node>/<process>`` in the run directory."""
 
-    This process must never sync a file afterwards. Raises OSError at the start if the kernel does not support it.
-    """
+    def __init__(self, listener: Listener, faults: DiskFaults, disk: Path) -> None:
+        self._listener, self._faults, self._disk = listener, faults, disk
+        self._ledger = Ledger(disk / "data")
+        self._supervisor = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self.is_setting_up = False
+        """Meanwhile all that is written is durable, and no call is the moment of a fault."""
+        self._watched: list[str] = []
+        self._reached: dict[int, seccomp.Call] = {}
+        self._delayed: list[tuple[float, float, seccomp.Call]] = []
+        """Each with its arrival and its delay."""
+        self._is_stalled = self._has_reported = False
+        self._syncs_held = 0
+        for name, bits in CALLS.items():
+            listener.add(name, self._receive, bits)
+        listener.ticks.append(self._finish_due)
+        listener.readers[self._supervisor.fileno()] = self._obey
+        listener.on_start.append(self._connect)
 
-    async def answer(call: seccomp.Call) -> None:
-        try:
-            await faults.before_sync(grows=False)
-        except OSError as error:
-            seccomp.respond(notifications, call.id, error.errno or errno.EIO)
+    def _connect(self) -> None:
+        with address_in(self._disk.parents[2]) as address:
+            if self._supervisor.connect_ex(address):
+                return  # the supervisor has no socket, and attests no power cut
+        Message("hello", [self._disk.parent.name]).send(self._supervisor)
+        self._obey()  # the very first call may be watched
+
+    def _obey(self) -> None:
+        match message := receive(self._supervisor)[0]:
+            case Message("watch"):
+                self._watched = message.words
+            case Message("release"):
+                self._delay(self._reached.pop(message.call_id))
+            case Message("sync"):
+                self._ledger.sync_all()
+            case Message("stall"):
+                self._is_stalled = True
+                self._ledger.begin_stall()
+                message.send(self._supervisor)
+            case Message("report"):
+                self._has_reported = True
+                durable = self._ledger.durable()
+                waiting = sum(call.name in SYNCS for call in self._reached.values()) + len(self._delayed)
+                durable.syncs_held = self._syncs_held + waiting
+                with tempfile.TemporaryFile(dir=self._disk.parents[2]) as file:
+                    file.write(msgspec.msgpack.encode(durable))
+                    file.flush()
+                    file.seek(0)
+                    message.send(self._supervisor, file.fileno())
+
+    def _receive(self, call: seccomp.Call) -> bool:
+        kind = "sync" if call.name in SYNCS else "rename" if call.name in RENAMES else ""
+        if kind in self._watched and not (self.is_setting_up or self._is_stalled):
+            self._reached[call.id] = call
+            Message("reached", [kind, self._ledger.file_of(call)], call.id).send(self._supervisor)
         else:
-            seccomp.respond(notifications, call.id)
+            self._delay(call)
+        return True
 
-    notifications = seccomp.intercept("fsync", "fdatasync")
-    task_status.started()
-    async with trio.open_nursery() as nursery:
-        while True:
-            await trio.lowlevel.wait_readable(notifications)
-            if call := seccomp.receive(notifications):
-                nursery.start_soon(answer, call)
-
-
-class _Helper:
-    """Answers the notifications of one program, and the disturbances for it. Never syncs a file itself: it would wait
-    for its own answer.
-    """
-
-    def __init__(
-        self, notifications: int, zygote: socket.socket, disturbances: ProcessDisturbances, faults: DiskFaults
-    ) -> None:
-        self._notifications, self._zygote = notifications, zygote
-        self._disturbances, self._faults = disturbances, faults
-        self._delayed: list[tuple[float, int, float]] = []
-        """A heap: when to answer, the id of the notification, and when it arrived."""
-
-    def run(self) -> NoReturn:
-        """Serve until the program ends, which kills this process, or until the zygote closes the connection."""
-        set_process_title("etcd-disk")
-        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # a program that is terminated still syncs its files
-        self._close_other_files()
-        self._zygote.setblocking(True)
-        frames = protocol.FrameDecoder(protocol.MESSAGES)
-        while True:
-            wait_s = max(0.0, self._delayed[0][0] - time.monotonic()) if self._delayed else None
-            readable, _, _ = select.select([self._notifications, self._zygote.fileno()], [], [], wait_s)
-            if self._zygote.fileno() in readable:
-                data = self._zygote.recv(65536)
-                if not data:
-                    os._exit(0)
-                for message in frames.feed(data):
-                    if isinstance(message, protocol.SetDisturbances):
-                        self._zygote.sendall(protocol.encode_frame(self._disturbances.apply(message)))
-                        self._release()
-            if self._notifications in readable:
-                self._receive()
-            while self._delayed and self._delayed[0][0] <= time.monotonic():
-                self._answer(heapq.heappop(self._delayed)[1])
-
-    def _close_other_files(self) -> None:
-        kept = sorted((self._notifications, self._zygote.fileno()))
-        for first, last in ((3, kept[0]), (kept[0] + 1, kept[1]), (kept[1] + 1, os.sysconf("SC_OPEN_MAX"))):
-            os.closerange(first, last)
-
-    def _receive(self) -> None:
-        if call := seccomp.receive(self._notifications):
-            now_s = time.monotonic()
-            heapq.heappush(self._delayed, (now_s + self._faults.sync_delay_s(), call.id, now_s))
-
-    def _release(self) -> None:
-        """Shorten the waits for a disturbance that was lifted."""
-        latency_s = self._faults.latency_s
-        self._delayed = sorted((min(at, since + latency_s), number, since) for at, number, since in self._delayed)
-
-    def _answer(self, number: int) -> None:
-        try:
-            self._faults.before_write(grows=False)
-        except OSError as error:
-            seccomp.respond(self._notifications, number, error.errno or errno.EIO)
+    def _delay(self, call: seccomp.Call) -> None:
+        if self._faults.active and call.name in SYNCS and (delay_s := self._faults.sync_delay_s()):
+            self._delayed.append((time.monotonic(), delay_s, call))
         else:
-            seccomp.respond(self._notifications, number)
+            self._finish(call)
+
+    def _finish_due(self) -> float | None:
+        wait_s = None
+        for delayed in self._delayed.copy():
+            since_s, delay_s, call = delayed
+            if (left_s := since_s + min(delay_s, self._faults.latency_s) - time.monotonic()) > 0:
+                wait_s = min(left_s, wait_s or _POLL_S)
+            else:
+                self._delayed.remove(delayed)
+                self._finish(call)
+        return wait_s
+
+    def _finish(self, call: seccomp.Call) -> None:
+        if self._has_reported or (self._is_stalled and call.name in SYNCS):
+            self._syncs_held += 1
+            return
+        error = None
+        if self._faults.active and call.name in _FAILING:
+            try:
+                self._faults.before_write(grows=False)
+            except OSError as refusal:
+                error = refusal.errno or errno.EIO
+        if not self.is_setting_up:
+            self._ledger.observe(call, fails=error is not None)
+        seccomp.respond(self._listener.fd, call.id, error)

@@ -68,6 +68,7 @@ from ha.world.real.namespaces.access import ClientNetwork, InsideSockets, inside
 from ha.world.real.namespaces.forwarder import Forwarder, relay
 from ha.world.real.namespaces.link_disturbances import LinkDisturbances
 from ha.world.real.network import LoopbackNetwork, Subnet, shared_subnet
+from ha.world.real.power.supply import PowerSupply
 from ha.world.real.resource_usage import memory_with_descendants
 from ha.world.real.routes import Routes
 from ha.world.real.shared_memory import SharedMemory
@@ -98,6 +99,7 @@ class RealWorld:
         self._pki = self._directory / "pki"
         self._zygote = ZygoteClient(zygote.socket)
         self._disturbances = Disturbances(self._zygote, setup.nodes, self._directory / "disks", setup.seed)
+        self.power = PowerSupply(self._directory)
         self._holds: dict[str, Holds] = {}
         self._client_delays: list[Delay] = []
         self._closing: trio.Event | None = None
@@ -265,7 +267,8 @@ class RealWorld:
         return await self._disturbances.drop_unsynced(node)
 
     async def wipe(self, node: str, *, process: str | None = None) -> Evidence:
-        return await self._disturbances.wipe(node, process=process)
+        async with self.power.changing[node]:
+            return await self._disturbances.wipe(node, process=process)
 
     async def set_latencies(self, latency_s: Callable[[str, str], float]) -> None:
         for delay in delays_between(self._setup.nodes, latency_s):
@@ -310,6 +313,7 @@ class RealWorld:
     async def _close(self) -> None:
         self._relaying.cancel()
         self._limiting.cancel()
+        self.power.serving.cancel()
         try:
             if not isinstance(self._zygote.ready, protocol.Ready):
                 self._process.kill()  # it has no children yet
@@ -470,6 +474,7 @@ async def open_world(
             try:
                 with body:
                     await world.start()
+                    await nursery.start(world.power.serve)
                     nursery.start_soon(world.serve)
                     nursery.start_soon(world.relay_virtual_address)
                     nursery.start_soon(world.limit_logs)

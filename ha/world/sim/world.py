@@ -47,6 +47,7 @@ from ha.world.disturbances import (
     require_nodes,
 )
 from ha.world.log_format import log_line
+from ha.world.power import Power
 from ha.world.sim.disk import SimDisk
 from ha.world.sim.disturbances import SimDisturbances
 from ha.world.sim.host import EPOCH_S, SimHost
@@ -80,6 +81,7 @@ class SimWorld:
     """Implements `ha.world.World`. `open_world` opens it, inside `simulate`."""
 
     name: Literal["sim"] = "sim"
+    power = Power()
 
     def __init__(
         self,

@@ -37,12 +37,13 @@ from ha.world.real.disk import DiskFaults, RealDisk
 from ha.world.real.disturbances import ProcessDisturbances
 from ha.world.real.host import Log, NodeProcesses, RealHost, WallClock
 from ha.world.real.lifeline import adopt_orphans, die_with_parent, set_process_title
+from ha.world.real.listener import Listener
 from ha.world.real.namespaces.access import NodeNetwork
 from ha.world.real.namespaces.fabric import Fabric
 from ha.world.real.network import LoopbackNetwork
 from ha.world.real.routes import Routes
 from ha.world.real.shared_memory import SharedMemory
-from ha.world.real.sync_interception import intercept_syncs
+from ha.world.real.sync_interception import DiskCalls, intercept_syncs
 from ha.world.real.virtual_address import Announcements
 from ha.world.real.zygote.client import ZygoteClient
 from ha.world.real.zygote.programs import Program
@@ -162,8 +163,10 @@ def _new_host(spec: ChildSpec, log: Log, spawn: Callable[..., None]) -> tuple[Re
     zygote = ZygoteClient(spec.zygote_socket, disturbances.apply)
 
     def intercept() -> None:
+        listener = Listener()
+        DiskCalls(listener, disk_faults, directory)
         try:
-            intercept_syncs(spec.zygote_socket, disturbances, disk_faults)
+            intercept_syncs(listener, spec.zygote_socket, disturbances)
         except OSError as error:
             log("faults cannot reach the disk of this program", error=str(error))
 

@@ -36,7 +36,7 @@ class PendingSignal:
     """How many descendants of the targets were signalled."""
     exited: dict[str, int] = field(default_factory=dict)
     needs_polling: bool = False
-    """Whether the targets have stopped, and some of their descendants have not."""
+    """Whether it waits for threads whose stop no SIGCHLD reports."""
 
     def note_exit(self, pid: int) -> None:
         self.exited |= {name: pid for name, target in self.targets.items() if target == pid}
@@ -54,8 +54,11 @@ class PendingSignal:
             message = f"{', '.join(self.targets)} exited before the {self.signal}"
             return protocol.Failed(self.id, "lookup", message)
         should_stop = self.signal == "pause"
-        if any(_is_stopped(pid) != should_stop for pid in remaining.values()):
-            return None
+        if late := [pid for pid in remaining.values() if _is_stopped(pid) != should_stop]:
+            # A thread that waits for a paused listener never reaches the state T.
+            self.needs_polling = should_stop and all(map(children, late))
+            if not self.needs_polling or [pid for pid in late if _stop_threads(pid)]:
+                return None
         if should_stop:
             below = [pid for target in remaining.values() for pid in descendants(target)]
             self.descendants = len(below)

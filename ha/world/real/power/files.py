@@ -1,0 +1,76 @@
+"""What the kernel knows about a file: its content, and which parts have not reached the disk."""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import fcntl
+import mmap
+import os
+import struct
+from collections.abc import Iterator
+
+CHUNK_BYTES = 64 << 10
+_READS = 20
+_CACHESTAT = 451
+_FIEMAP, _DELAYED = 0xC020660B, 0x4
+_GET_FLAGS, _SYNC_FLAG = 0x80086601, 0x8
+_EXT4 = 0xEF53
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+def chunk_offsets(fd: int) -> Iterator[int]:
+    """Yield the offsets of the chunks that have data. Preallocated space has none."""
+    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)  # read-ahead would turn that space into data
+    offset = 0
+    while (offset := _seek_data(fd, offset)) >= 0:
+        offset -= offset % CHUNK_BYTES
+        yield offset
+        offset += CHUNK_BYTES
+
+
+def _seek_data(fd: int, offset: int) -> int:
+    try:
+        return os.lseek(fd, offset, os.SEEK_DATA)
+    except OSError as error:
+        if error.errno != errno.ENXIO:
+            raise
+        return -1
+
+
+def read_settled(fd: int, offset: int) -> bytes | None:
+    """Read a chunk without half of a concurrent write. None: it keeps changing."""
+    before = None
+    for _ in range(_READS):
+        if (chunk := os.pread(fd, CHUNK_BYTES, offset)) == before:
+            return chunk
+        before = chunk
+        _seek_data(fd, offset)  # unlike a read, it waits for a write under way
+    return None
+
+
+def is_dirty(fd: int, offset: int) -> bool:
+    """Report whether a page waits to be written. Always False before Linux 6.5, and on tmpfs."""
+    counts = (ctypes.c_uint64 * 5)()
+    page = struct.pack("QQ", offset - offset % mmap.PAGESIZE, mmap.PAGESIZE)
+    return bool(_libc.syscall(_CACHESTAT, fd, page, counts, 0) == 0 and counts[1])
+
+
+def is_synchronous(fd: int) -> bool:
+    """Report whether every write is synced, because of the mount option ``sync`` or ``chattr +S``."""
+    flags = ctypes.c_long()
+    _libc.ioctl(fd, ctypes.c_ulong(_GET_FLAGS), ctypes.byref(flags))  # without such flags, it stays 0
+    return bool(flags.value & _SYNC_FLAG or os.fstatvfs(fd).f_flag & os.ST_SYNCHRONOUS)
+
+
+def allocated_size(fd: int) -> int:
+    """Return the size without the last blocks that ext4 has not placed yet. Elsewhere they may cover synced data."""
+    size = os.fstat(fd).st_size
+    _libc.fstatfs(fd, file_system := (ctypes.c_long * 16)())
+    while size and file_system[0] == _EXT4:
+        block = (size - 1) // file_system[1] * file_system[1]
+        request = struct.pack("QQ8xI4x56x", block, 1, 1)
+        if not struct.unpack_from("I", fcntl.ioctl(fd, _FIEMAP, request), 72)[0] & _DELAYED:
+            break
+        size = block
+    return size
