@@ -150,7 +150,9 @@ ACTIONS: Mapping[FaultName, Callable[[Occurrence], Sequence[Action]]] = {
     "disk-error": _on_victims(lambda _, victim: DiskError(victim.node, victim.process)),
     "slow-disk": _on_victims(lambda fault, victim: SlowDisk(victim.node, _required(fault.latency_s), victim.process)),
     "bit-flip": _on_victims(lambda fault, victim: BitFlip(victim.node, victim.process, fault.files)),
-    "torn-write": lambda one: [TornWriteAction(victim, one.random, is_permanent=one.fault.is_permanent) for victim in one.victims],
+    "torn-write": lambda one: [
+        TornWriteAction(victim, one.random, is_permanent=one.fault.is_permanent) for victim in one.victims
+    ],
     "clock-offset": _on_victims(lambda fault, victim: ClockOffset(victim.node, _required(fault.offset_s))),
     "clock-rate": _on_victims(lambda fault, victim: ClockRate(victim.node, _required(fault.rate))),
 }

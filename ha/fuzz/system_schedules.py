@@ -1,129 +1,228 @@
-"""Random schedules of faults for a user's System, and simpler variants of a schedule.
+"""Chooses the episodes of each run of a search in a System, and learns from the outcomes.
 
-A correct system must survive every schedule. So there is no wipe-disk, after which it may lose data, and no disk-error,
-after which it may refuse to start. The experiment of the file supplies the workloads, and its longest fault sets the
-length of the random ones: a system that needs 20 s to fail over is not tested by a fault of 5 s.
+Every move is dealt once before any is dealt again, also among runs side by side. After that, a move is the more likely
+the more often it has shown new behaviour. Only schedules that a correct system must survive are drawn.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from math import inf
+from statistics import median
 
+import msgspec
 from msgspec.structs import replace
 
-from ha.fuzz.paths import is_valid_case
-from ha.spec import Expect, Experiment, Fault, FaultName, Scenario, Target, Topology
-from ha.spec.custom.rules import untested_promises
-from ha.spec.faults import FAULT_KINDS
-from ha.spec.vocabulary import CLIENTS
+from ha.fuzz.system_episodes import CRASHES, FIRST, Episodes, Move, Pace, moves
+from ha.fuzz.system_outcome import Outcome
+from ha.spec import Expect, Fault, FaultName, Scenario, Workload, rules
+from ha.spec.custom.file import default_workloads
+from ha.spec.custom.system import DAMAGE
+from ha.spec.problems import Problem, Problems, SpecError
+from ha.spec.schedule import WAIT_S
 from ha.world import Random
 
-_WEIGHTS: Mapping[FaultName, int] = {
-    "kill": 5,
-    "partition": 6,
-    "pause": 4,
-    "stop": 1,
-    "restart": 1,
-    "throttle": 1,
-    "bridge-partition": 1,
-    "ring-partition": 1,
-    "delay": 1,
-    "packet-loss": 1,
-    "reset": 1,
-    "slow-disk": 1,
-}
-_FAULTS_MAX = 4
-_CALM_S = 2.0
-"""The load before the first fault and after the last one."""
-_LENGTH_S = 7.0
-"""Of a fault, if the experiment of the file has none that ends."""
-_SHORTEST_S = 0.5
+_LEAD_IN_S = 0.7
+"""The load before the first fault, which shows that the clients work."""
+_DRAWS_MAX = 30
+"""Of one move, until its random parts fit the system and its file."""
+_RATES_PER_S = {"register": 50, "set": 20}
+"""Lower than in a single run: more clusters find more than more requests do, and a set is read back on every node."""
+_ENDS_PROGRAM = (*CRASHES, "stop", "restart")
 
 
-def draw(base: Scenario, seed: int) -> Scenario:
-    """Return `base` with the random faults of a seed, and without its expectations."""
-    random = Random(seed)
-    length_s = max((fault.for_s for fault in base.experiment.faults if fault.for_s), default=_LENGTH_S)
-    experiment = replace(
-        base.experiment,
-        name=f"fuzz-{seed}",
-        claim="The promises hold under random faults.",
-        topologies=[base.topology.name],
-        missed_faults="ignored",
-        expect=Expect(),
-    )
-    faults: list[Fault] = []
-    at_s, count = _CALM_S, random.randint(1, _FAULTS_MAX)
-    while len(faults) < count:
-        fault = _draw_fault(random, base.topology, at_s, length_s)
-        if is_valid_case(base.topology, _with_faults(experiment, [*faults, fault])):
-            faults.append(fault)
-            at_s += random.uniform(0.3, 1.4) * (fault.for_s or _CALM_S)  # most faults overlap the one before
-    return Scenario(
-        name=experiment.name, topology=base.topology, experiment=_with_faults(experiment, faults), seed=seed
-    )
+class Coverage(msgspec.Struct, frozen=True, kw_only=True):
+    """What the runs of a search have tried, without those for shrinking."""
+
+    faults: dict[str, dict[str, int]]
+    """The attested ones, by kind and target."""
+    missed: int
+    failovers: int
+    behaviours: int
+    failover_s: float | None
+    start_s: float | None
+    untried: dict[str, list[str]]
+    """By the reason."""
 
 
-def _draw_fault(random: Random, topology: Topology, at_s: float, length_s: float) -> Fault:
-    (name,) = random.choices(list(_WEIGHTS), list(_WEIGHTS.values()))
-    kind = FAULT_KINDS[name]
-    choices: Mapping[str, Mapping[str, Sequence[Any]]] = {
-        "partition": {
-            "direction": [None, None, None, "inbound", "outbound"],
-            "source": [*[None] * 7, Target(select=CLIENTS)],
-        },
-        "throttle": {"share": [0.02, 0.1]},
-        "delay": {"latency_s": [0.05, 0.2, 0.5]},
-        "packet-loss": {"share": [0.1, 0.3, 0.6]},
-        "slow-disk": {"latency_s": [0.05, 0.2, 0.5]},
-    }
-    fields = {field: random.choice(values) for field, values in choices.get(name, {}).items()}
-    for_s = None if kind.instant else max(_SHORTEST_S, round(random.uniform(0.3, 1.3) * length_s, 1))
-    target = _draw_target(random, topology, is_group=kind.min_nodes > 1)
-    return Fault(fault=name, target=target, at_s=round(at_s, 1), for_s=for_s, **fields)
+def with_faults(scenario: Scenario, faults: Sequence[Fault], limit_s: float = inf) -> Scenario:
+    """Return the scenario with this chain. The load ends with it, or at the limit."""
+    assert scenario.topology.system is not None
+    chain = [*(replace(first, at_s=_LEAD_IN_S) for first in faults[:1]), *faults[1:]]
+    times_s = (time_s or 0 for f in chain for time_s in (f.at_s, f.within_s, f.after_s, f.for_s, f.linger_s))
+    recoveries_s = min(3 * scenario.topology.system.ready_within_s, 3600) if chain else 3
+    duration_s = float(round(min(limit_s, sum(times_s) + recoveries_s)))
+    experiment = replace(scenario.experiment, faults=chain, duration_s=duration_s)
+    return replace(scenario, experiment=experiment)
 
 
-def _draw_target(random: Random, topology: Topology, *, is_group: bool) -> Target:
-    system = topology.system
-    assert system is not None
-    node, role = random.choice(list(system.node_roles.items()))
-    if is_group:
-        return Target(select=role)
-    targets = [Target(select=node)] * 3 + [Target(select=role, take=take) for take in ("minority", "majority", "all")]
-    if system.leader_role is not None:
-        targets += [Target(select="leader")] * 5
-    if role != system.leader_role and system.roles[role].leader is not None:
-        targets += [Target(select=f"{role}-leader")] * 2
-    return random.choice(targets)
+def is_valid(scenario: Scenario) -> bool:
+    problems = Problems("case")
+    rules.experiment(scenario.experiment, (), problems.report)
+    rules.combination(scenario.topology, scenario.experiment, problems.report)
+    return not problems.found
 
 
-def _with_faults(experiment: Experiment, faults: Sequence[Fault]) -> Experiment:
-    """Return the experiment with these faults, and with no more time around them than it needs."""
-    early_s = min((fault.at_s for fault in faults), default=_CALM_S) - _CALM_S
-    moved = [replace(fault, at_s=round(fault.at_s - early_s, 1)) for fault in faults]
-    end_s = max((fault.at_s + (fault.for_s or 0) for fault in moved), default=_CALM_S)
-    return replace(experiment, faults=moved, duration_s=round(end_s + _CALM_S, 1))
+class Schedules:
+    """`unavailable`: why the machine cannot inject a fault. Raises SpecError if no fault is left."""
+
+    def __init__(self, base: Scenario, seed: int, unavailable: Mapping[FaultName, str]) -> None:
+        assert base.topology.system is not None
+        self._system = system = base.topology.system
+        self._longest_s = max((fault.for_s or 0 for fault in base.experiment.faults), default=0)
+        experiment = replace(
+            base.experiment,
+            claim="The promises hold under random faults.",
+            topologies=[base.topology.name],
+            steps=[],
+            missed_faults="ignored",
+            expect=Expect(),
+        )
+        self._base = Scenario(name=base.name, topology=base.topology, experiment=experiment)
+        self._can_count_calls = "slow-disk" not in unavailable
+        self._left_out: dict[FaultName, str] = {
+            **{kind: f"this machine cannot inject it: {reason}" for kind, reason in unavailable.items()},
+            **{kind: "not in fuzz.include" for kind in DAMAGE if kind not in system.fuzz.include},
+            **dict.fromkeys(system.fuzz.exclude, "in fuzz.exclude"),
+        }
+        self._outcomes: list[Outcome] = []
+        self._dealt: dict[int, list[tuple[Move, range]]] = {}
+        """By the seed of a run under way: its moves, with the positions of their faults."""
+        self._deals, self._tries, self._gains = Counter[Move](), Counter[Move](), defaultdict[Move, float](float)
+        self._covered: set[Move] = set()
+        self._seen: set[str] = set()
+        random = Random(seed)
+        episodes = Episodes(system, self._pace(), random, self._left_out)
+        self._moves = [move for move in moves(system) if move.kind not in self._left_out and self._fit(episodes, move)]
+        self._moves.sort(key=lambda m: FIRST.index(m) - len(FIRST) if m in FIRST else random.random() / _weight(m))
+        if not self._moves:
+            message = f"found {', '.join(system.fuzz.exclude)}, which leaves no fault"
+            raise SpecError([Problem(file=system.name, field="fuzz.exclude", message=message, allowed="fewer faults")])
+
+    def draw(self, seed: int, length_s: float, limit_s: float = inf) -> Scenario:
+        """Return a run with a load of about this length, and at least one episode."""
+        random, pace = Random(seed), self._pace()
+        episodes, faults = Episodes(self._system, pace, random, self._left_out), list[Fault]()
+        self._dealt[seed] = []
+        while not faults or _expected_s(faults, pace) < length_s:
+            move = self._choose(random)
+            self._deals[move] += 1
+            if episode := self._fit(episodes, move):
+                self._dealt[seed].append((move, range(len(faults), len(faults) + len(episode))))
+                faults += episode
+        experiment = replace(self._base.experiment, name=f"fuzz-{seed}", workloads=self._workloads(random))
+        return with_faults(replace(self._base, name=experiment.name, experiment=experiment, seed=seed), faults, limit_s)
+
+    def learn(self, scenario: Scenario, outcome: Outcome) -> None:
+        """A move that had no effect, or whose run has no verdict, is not covered. It gets a second turn."""
+        assert scenario.seed is not None
+        dealt, faults = self._dealt.pop(scenario.seed), scenario.experiment.faults
+        self._outcomes.append(replace(outcome, behaviours={}, log_kinds=[]))
+        has_new_lines = not self._seen.issuperset(outcome.log_kinds)  # logs have no common format for times
+        self._seen.update(outcome.log_kinds)
+        for move, entries in dealt:
+            behaviours = {one for entry in entries for one in outcome.behaviours.get(entry, ())}
+            self._gains[move] += bool(behaviours - self._seen) + has_new_lines / len(dealt)
+            self._seen |= behaviours
+            self._tries[move] += entries[0] < outcome.reached
+            has_hit = any(entry in outcome.hits and faults[entry].fault == move.kind for entry in entries)
+            if has_hit and outcome.verdict != "inconclusive":
+                self._covered.add(move)
+            elif self._tries[move] < 2 and move not in self._covered:
+                self._deals[move] = 0
+
+    def coverage(self) -> Coverage:
+        judged = [one for one in self._outcomes if one.verdict != "inconclusive"]
+        faults, untried = defaultdict[str, dict[str, int]](dict), defaultdict[str, list[str]](list)
+        for (name, target), count in sorted(Counter(hit for one in judged for hit in one.hits.values()).items()):
+            faults[name][target] = count
+        for kind in dict.fromkeys(move.kind for move in moves(self._system)):
+            if all(move.kind != kind for move in self._moves):
+                untried[self._left_out.get(kind, "too few nodes")].append(kind)
+        if not self._system.survives_any_crash:
+            untried["fuzz.crashes is minority"].append("crashes of a majority")
+        if self._system.leader_role is None and len(self._system.node_roles) > 1:
+            untried["no role has the probe leader"].append("faults aimed at the leader")
+        for move in sorted(set(self._moves) - self._covered, key=str):
+            names = untried["no effect or no verdict" if self._tries[move] else "the search ended first"]
+            if (name := str(move) if move.kind in faults else move.kind) not in names:
+                names.append(name)
+        failover_s, start_s = self._measured_s()
+        return Coverage(
+            faults=dict(faults),
+            missed=sum(one.reached - one.attested for one in judged),
+            failovers=sum(one.failovers for one in judged),
+            behaviours=len(self._seen),
+            failover_s=failover_s,
+            start_s=start_s,
+            untried=dict(untried),
+        )
+
+    def _measured_s(self) -> tuple[float | None, float | None]:
+        failovers_s = [time_s for one in self._outcomes for time_s in one.failovers_s]
+        starts_s = [time_s for one in self._outcomes for time_s in one.starts_s]
+        return median(failovers_s) if failovers_s else None, median(starts_s) if starts_s else None
+
+    def _pace(self) -> Pace:
+        """Until a failover is measured, the longest fault of the file hints at a slow system."""
+        failover_s, start_s = self._measured_s()
+        start_s = max(0.1, start_s or 0.5)
+        if failover_s is None:
+            return Pace(max(1, self._longest_s / WAIT_S), start_s, max(WAIT_S, self._longest_s))
+        return Pace(max(0.2, failover_s), start_s, round(2 + 4 * failover_s, 1))
+
+    def _choose(self, random: Random) -> Move:
+        if fresh := [move for move in self._moves if not self._deals[move]]:
+            return min(fresh, key=lambda move: self._tries[move] > 0 and move not in FIRST)
+        weights = [_weight(move) * (0.5 + self._gains[move]) / self._deals[move] for move in self._moves]
+        return random.choices(self._moves, weights)[0]
+
+    def _fit(self, episodes: Episodes, move: Move) -> list[Fault]:
+        """Draw an episode that the system must survive. Empty: there is none."""
+        for _ in range(_DRAWS_MAX):
+            if self._is_fair(faults := episodes.draw(move)):
+                return faults if is_valid(with_faults(self._base, faults)) else []
+        return []
+
+    def _is_fair(self, faults: Sequence[Fault]) -> bool:
+        if any(one.fault in self._left_out or (one.counts_calls and not self._can_count_calls) for one in faults):
+            return False
+        losses = DAMAGE if self._system.survives_any_crash else (*DAMAGE, *_ENDS_PROGRAM)
+        lost = {one.target for one in faults if one.fault in losses}
+        if not lost:
+            return True
+        target, system = lost.pop(), self._system
+        role = system.node_roles.get(target.select, target.select)
+        count = system.roles[role if role in system.roles else system.leader_role or system.client_role].count
+        is_one = target.select in (*system.node_roles, "old-leader", "old-follower-1") or target.take == "one"
+        is_alone = all(one.target == target for one in faults)
+        return count > 2 and is_alone and (is_one or target.take == "minority")
+
+    def _workloads(self, random: Random) -> list[Workload]:
+        """Vary the default load. A high rate fills logs until they are compacted; many keys keep a loss visible."""
+        workloads = self._base.experiment.workloads
+        if workloads != default_workloads(self._system):
+            return workloads
+        factor, keys = random.choice([1, 1, 2]), random.choice([3, 8])
+        paced = [
+            replace(w, rate_per_s=factor * _RATES_PER_S[w.type]) if w.type in _RATES_PER_S else w for w in workloads
+        ]
+        return [replace(one, keys=keys) if one.type == "register" else one for one in paced]
 
 
-def simpler(scenario: Scenario) -> Iterator[Scenario]:
-    """Yield valid variants with fewer faults, fewer workloads or shorter faults, in this order."""
-    experiment = scenario.experiment
-    faults, workloads = experiment.faults, experiment.workloads
-    variants = [_with_faults(experiment, [*faults[:i], *faults[i + 1 :]]) for i in range(len(faults))]
-    variants += [replace(experiment, workloads=[one]) for one in workloads if workloads[1:]]
-    for i, fault in enumerate(faults):
-        if fault.for_s is not None and fault.for_s >= 2 * _SHORTEST_S:
-            shorter = replace(fault, for_s=round(fault.for_s / 2, 1))
-            variants.append(_with_faults(experiment, [*faults[:i], shorter, *faults[i + 1 :]]))
-    for one in variants:
-        if is_valid_case(scenario.topology, one):
-            yield replace(scenario, topology=_with_tested_promises(scenario.topology, one), experiment=one)
+def _weight(move: Move) -> int:
+    """A pattern has far more ways to unfold than a single fault has."""
+    return 1 if move.pattern == "alone" else 6
 
 
-def _with_tested_promises(topology: Topology, experiment: Experiment) -> Topology:
-    """Drop each promise that has no workload. It would keep the scenario from passing after the bug is fixed."""
-    system = topology.system
-    assert system is not None
-    untested = untested_promises(system, experiment)
-    return Topology.of_system(replace(system, promises=[one for one in system.promises if one not in untested]))
+def _expected_s(faults: Sequence[Fault], pace: Pace) -> float:
+    """Estimate how long a chain takes."""
+    start_s = end_s = last_s = 0.0
+    for fault in faults:
+        start_s = last_s + pace.failover_s / 2 if fault.when == "recovered" else start_s
+        start_s = max(start_s, end_s) if fault.follows == "end" or fault.when == "new-leader" else start_s
+        start_s += fault.at_s + (fault.after_s or 0)
+        end_s = start_s + (1.5 * pace.failover_s if fault.until else fault.for_s or 0) + (fault.linger_s or 0)
+        last_s = max(last_s, end_s + (pace.start_s if fault.fault in _ENDS_PROGRAM else 0))
+    return last_s

@@ -1,37 +1,40 @@
-"""Searches for a schedule that breaks a user's System, in the real world.
+"""Searches for a schedule that breaks a user's System. It runs nothing: it hands out cases, and takes their outcomes.
 
-A real run does not repeat exactly. So a simpler schedule replaces a failing one only if the same checker fails it in
-two of at most three runs; one lucky run would lead to a schedule that hardly ever fails. The rate of the result comes
-from new runs, because those that selected it are biased.
+A real run does not repeat exactly. So shrinking goes on from a variant only if the same checker fails its first run and
+one of the next two; lucky runs would lead to a schedule that hardly ever fails. The rate of the result comes from new
+runs, because those that selected it are biased.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable
-from dataclasses import dataclass, field
-from itertools import count
+from collections import Counter, defaultdict
+from collections.abc import Callable, Mapping
 from math import inf
+from typing import Literal, NamedTuple, TypeAlias
 
 import msgspec
 
 from ha.fuzz.search import Limits
-from ha.fuzz.system_schedules import draw, simpler
+from ha.fuzz.system_outcome import Outcome
+from ha.fuzz.system_schedules import Coverage, Schedules
+from ha.fuzz.system_shrinking import variants
 from ha.history.result import Verdict
-from ha.spec import Checker, Scenario
+from ha.spec import Checker, FaultName, Scenario
 
-SHRINK_RUNS_MAX = 24
+Purpose: TypeAlias = Literal["search", "shrink", "repeat"]
+SHRINK_RUNS_MAX = 48
 RATE_RUNS = 5
+_FIRST_LOAD_S, _LOAD_S = 6.0, 18.0
+"""A run is judged at its end. So the first ones are short: they measure the system, and find what is easy to find."""
+_SHORTEST_LOAD_S = 3.0
+_OVERHEAD_S = 4.0
+"""Of a run: starting the clients, the last recovery, the final reads and the checks."""
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """One run. `kinds`: the checkers that failed it. `directory`: what it recorded."""
-
-    verdict: Verdict
-    kinds: list[Checker] = []
-    reason: str = ""
-    directory: str = ""
-    notes: list[str] = []
+class Case(NamedTuple):
+    number: int
+    purpose: Purpose
+    scenario: Scenario
 
 
 class SystemFailure(msgspec.Struct, kw_only=True):
@@ -58,71 +61,127 @@ class SystemFailure(msgspec.Struct, kw_only=True):
         return sum(map(self.is_repeated_by, self.repeats))
 
 
-@dataclass
-class SystemSearch:
-    """A search and its results so far, which stay valid if `run` raises.
+class _Examination:
+    """Shrinks one failure, and then measures how often the result fails."""
 
-    `run` gets a scenario and the purpose of the run. `save` is called whenever a failure is new or has changed.
+    def __init__(self, failure: SystemFailure, deadline_s: float) -> None:
+        self.failure, self._deadline_s = failure, deadline_s
+        self.under_way: list[Case] = []
+        self._variants = variants(failure.scenario, failure.outcome, may_repeat=True)
+        self._results = defaultdict[str, list[bool]](list)
+        """By variant: whether each of its runs failed."""
+        self._is_confirmed = False
+
+    def next_case(self, number: int, now_s: float) -> Case | None:
+        if now_s >= self._deadline_s or self.failure.tried >= SHRINK_RUNS_MAX:
+            self._variants = []
+        undecided = [one for one in self._variants if self._results[repr(one)] in ([], [True], [True, False])]
+        self.under_way = [case for case in self.under_way if case.purpose == "repeat" or case.scenario in undecided]
+        if idle := [one for one in undecided if all(case.scenario != one for case in self.under_way)]:
+            self.under_way.append(Case(number, "shrink", max(idle, key=lambda one: any(self._results[repr(one)]))))
+        elif not undecided and len(self.failure.repeats) + len(self.under_way) < RATE_RUNS:
+            self.under_way.append(Case(number, "repeat", self.failure.scenario))
+        else:
+            return None
+        return self.under_way[-1]
+
+    def record(self, case: Case, outcome: Outcome) -> None:
+        failure, has_failed = self.failure, self.failure.is_repeated_by(outcome)
+        self.under_way.remove(case)
+        if case.purpose == "repeat":
+            failure.repeats.append(outcome)
+            failure.outcome = outcome if has_failed else failure.outcome
+            return
+        failure.tried += 1
+        results = self._results[repr(case.scenario)]
+        results.append(has_failed)
+        is_shorter = len(case.scenario.experiment.faults) < len(failure.scenario.experiment.faults)
+        if sum(results) == 2:
+            failure.scenario, failure.outcome, self._is_confirmed = case.scenario, outcome, True
+            self._variants = variants(case.scenario, outcome, may_repeat=False)
+            self.under_way = [one for one in self.under_way if one.scenario in self._variants]
+        elif has_failed and is_shorter and not self._is_confirmed:  # the drawn schedule has failed only once, too
+            failure.scenario, failure.outcome = case.scenario, outcome
+
+
+class SystemSearch:
+    """A search and its results so far. Several cases may be under way. Raises SpecError if no fault can be drawn.
+
+    `unavailable`: why the machine cannot inject a fault. With a `shrink_s` of 0, a failure is not run again.
     """
 
-    base: Scenario
-    limits: Limits
-    run: Callable[[Scenario, str], Outcome]
-    save: Callable[[SystemFailure], None]
-    now_s: Callable[[], float]
-    verdicts: Counter[Verdict] = field(default_factory=Counter)
-    """Of the random schedules."""
-    failures: list[SystemFailure] = field(default_factory=list)
+    def __init__(
+        self,
+        base: Scenario,
+        limits: Limits,
+        now_s: Callable[[], float],
+        jobs: int = 1,
+        unavailable: Mapping[FaultName, str] | None = None,
+    ) -> None:
+        self.base, self.limits, self._now_s, self.jobs = base, limits, now_s, jobs
+        self.verdicts = Counter[Verdict]()
+        """Of the drawn schedules."""
+        self.failures: list[SystemFailure] = []
+        self._deadline_s = now_s() + (limits.budget_s or inf)
+        self._schedules = Schedules(base, limits.first_seed, unavailable or {})
+        self._examinations: list[_Examination] = []
+        self._cases = self._drawn = 0
+        self._ready_s = 0.0
 
-    def search(self) -> None:
-        """Run one schedule for each seed until a limit is reached."""
-        first, seeds = self.limits.first_seed, self.limits.seeds
-        deadline_s = self.now_s() + (self.limits.budget_s or inf)
-        for seed in count(first) if seeds is None else range(first, first + seeds):
-            scenario = draw(self.base, seed)
-            outcome = self.run(scenario, "search")
-            self.verdicts[outcome.verdict] += 1
-            if outcome.verdict == "fail":
-                self._examine(seed, scenario, outcome)
-            if (self.failures and not self.limits.keep_going) or self.now_s() >= deadline_s:
-                return
+    def next_case(self) -> Case | None:
+        """Return None if nothing can start now. If no wanted case is under way either, the search is over."""
+        cases = (one.next_case(self._cases + 1, self._now_s()) for one in self._examinations)
+        case = next(filter(None, cases), None) or self._draw(self._cases + 1)
+        self._cases += case is not None
+        return case
 
-    def _examine(self, seed: int, scenario: Scenario, outcome: Outcome) -> None:
+    def is_wanted(self, case: Case) -> bool:
+        """Report whether the outcome of a case under way still matters."""
+        if case.purpose == "search":
+            return self._is_searching
+        return any(case in one.under_way for one in self._examinations)
+
+    def record(self, case: Case, outcome: Outcome) -> SystemFailure | None:
+        """Return the failure that is new or has changed."""
+        for examination in self._examinations:
+            if case in examination.under_way:
+                examination.record(case, outcome)
+                return examination.failure
+        if case.purpose != "search":
+            return None
+        self.verdicts[outcome.verdict] += 1
+        self._ready_s = outcome.ready_s or self._ready_s
+        self._schedules.learn(case.scenario, outcome)
+        return self._add_failure(case.scenario, outcome) if outcome.verdict == "fail" else None
+
+    def coverage(self) -> Coverage:
+        return self._schedules.coverage()
+
+    @property
+    def _is_searching(self) -> bool:
+        return self.limits.keep_going or not self.failures
+
+    def _draw(self, number: int) -> Case | None:
+        left_s = self._deadline_s - self._now_s() - self._ready_s - _OVERHEAD_S
+        if not self._is_searching or self._drawn == self.limits.seeds or (self._drawn and left_s < _SHORTEST_LOAD_S):
+            return None
+        is_first = self._drawn < self.jobs and not self.verdicts
+        length_s = min(left_s, _FIRST_LOAD_S if is_first else max(_LOAD_S, 5 * self._ready_s))
+        seed = self.limits.first_seed + self._drawn
+        self._drawn += 1
+        return Case(number, "search", self._schedules.draw(seed, length_s, max(left_s, _SHORTEST_LOAD_S)))
+
+    def _add_failure(self, scenario: Scenario, outcome: Outcome) -> SystemFailure:
+        assert scenario.seed is not None
         failure = SystemFailure(
-            seed=seed,
+            seed=scenario.seed,
             kind=outcome.kinds[0],
             scenario=scenario,
             outcome=outcome,
             drawn_faults=len(scenario.experiment.faults),
             is_first_of_kind=all(earlier.kind != outcome.kinds[0] for earlier in self.failures),
         )
+        if failure.is_first_of_kind and self.limits.shrink_s and self._is_searching:
+            self._examinations.append(_Examination(failure, self._now_s() + self.limits.shrink_s))
         self.failures.append(failure)
-        if not failure.is_first_of_kind:
-            return
-        self.save(failure)
-        self._shrink(failure)
-        for _ in range(RATE_RUNS):
-            failure.repeats.append(outcome := self.run(failure.scenario, "repeat"))
-            if failure.is_repeated_by(outcome):
-                failure.outcome = outcome
-            self.save(failure)
-
-    def _shrink(self, failure: SystemFailure) -> None:
-        deadline_s = self.now_s() + self.limits.shrink_s
-        tried: list[Scenario] = []
-        while candidate := next((one for one in simpler(failure.scenario) if one not in tried), None):
-            tried.append(candidate)
-            failed: list[Outcome] = []
-            others = 0
-            while len(failed) < 2 and others < 2:
-                if failure.tried >= SHRINK_RUNS_MAX or self.now_s() >= deadline_s:
-                    return
-                outcome = self.run(candidate, "shrink")
-                failure.tried += 1
-                if failure.is_repeated_by(outcome):
-                    failed.append(outcome)
-                else:
-                    others += 1
-            if len(failed) == 2:
-                failure.scenario, failure.outcome = candidate, failed[-1]
-                self.save(failure)
+        return failure

@@ -7,13 +7,13 @@ Such a file loads as a `Topology` whose `system` is set. Fields of type `Templat
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple, TypeAlias, get_args
 
 import msgspec
 from msgspec import Meta, field
 
 from ha.spec.sites import Sites
-from ha.spec.vocabulary import Name, Period, SafetyChecker
+from ha.spec.vocabulary import FaultName, Name, Period, SafetyChecker
 from ha.spec.workload_kinds import WorkloadType
 
 if TYPE_CHECKING:
@@ -27,7 +27,9 @@ Command: TypeAlias = Annotated[list[Template], Meta(min_length=1)]
 Promise: TypeAlias = Literal["linearizable", "durable", "serializable", "snapshot-isolation", "read-committed"]
 StopSignal: TypeAlias = Literal["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGKILL"]
 RestartPolicy: TypeAlias = Literal["always", "on-failure", "never"]
+Damage: TypeAlias = Literal["bit-flip", "wipe-disk"]
 
+DAMAGE: tuple[Damage, ...] = get_args(Damage)
 PROBE_COMMAND_TIMEOUT_S = 5.0
 _PROBE_TIMEOUT_MIN_S = 1.0
 
@@ -156,6 +158,22 @@ class ClientSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     )
 
 
+class FuzzSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """The faults that `ha fuzz` may draw. Default: all that a correct replicated store must survive."""
+
+    exclude: Annotated[list[FaultName], Meta(description="Faults that are never drawn.")] = []
+    include: Annotated[
+        list[Damage], Meta(description="Also damage or wipe the disk of one node, in each role with at least three.")
+    ] = []
+    crashes: Annotated[
+        Literal["all", "minority"] | None,
+        Meta(
+            description="How many nodes may lose their memory at once. minority: for a store that keeps its data only "
+            "in memory. Default: all if the system promises durable or linearizable, which both forbid losing a write."
+        ),
+    ] = None
+
+
 class SystemSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Your own replicated system: the programs of its nodes, how clients reach it, and what it promises. It stands
     wherever a Topology can. The file runs programs with your permissions, so read it as you would read a script.
@@ -175,6 +193,7 @@ class SystemSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
         ),
     ]
     sites: Sites = []
+    fuzz: Annotated[FuzzSpec, Meta(description="The faults of `ha fuzz`.")] = FuzzSpec()
     ready_within_s: Annotated[
         Period, Meta(description="Time within which all nodes must be ready, and after the faults serve and agree.")
     ] = field(name="ready_within", default=60.0)
@@ -210,6 +229,12 @@ class SystemSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     def workload_types(self) -> list[WorkloadType]:
         """The workloads that test the promises."""
         return list(dict.fromkeys(PROMISES[promise].workload for promise in self.promises))
+
+    @property
+    def survives_any_crash(self) -> bool:
+        if self.fuzz.crashes is None:
+            return "durable" in self.promises or "linearizable" in self.promises
+        return self.fuzz.crashes == "all"
 
     def probe_timeout_s(self, probe: Probe) -> float:
         if probe.command is not None:

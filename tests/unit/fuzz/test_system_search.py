@@ -1,141 +1,162 @@
 """The search in a System, with a function in place of real runs."""
 
-import json
-import re
+from collections import Counter
 from collections.abc import Callable
-from itertools import count, cycle
+from itertools import cycle
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 
-from ha.cli.main import main
-from ha.control import errors
-from ha.control.errors import CommandError
 from ha.fuzz.search import Limits
-from ha.fuzz.system_schedules import draw
-from ha.fuzz.system_search import SHRINK_RUNS_MAX, Outcome, SystemSearch
-from ha.spec import Scenario
+from ha.fuzz.system_outcome import Outcome
+from ha.fuzz.system_schedules import Schedules
+from ha.fuzz.system_search import Case, SystemSearch
+from ha.history.log_kinds import kind_of_line
+from ha.spec import Fault, Scenario
+from ha.spec.faults import FAULT_KINDS
 from ha.spec.load import load, scenario
+from ha.spec.problems import SpecError
 from ha.spec.write import dump
 from tests.unit.spec.conftest import SYSTEM
 
 PASS, LOST = Outcome(verdict="pass"), Outcome(verdict="fail", kinds=["durability"], reason="Lost.")
 
 
-@pytest.fixture
-def base(tmp_path: Path) -> Scenario:
-    (tmp_path / "s.yaml").write_text(SYSTEM.replace("[linearizable]", "[linearizable, durable]"))
-    return scenario(tmp_path / "s.yaml")
+@pytest.fixture(autouse=True)
+def _in_tmp_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
 
 
-def search(base: Scenario, run: Callable[[Scenario, str], Outcome], **limits: float) -> SystemSearch:
-    """Each run takes one second."""
-    seconds = []
-
-    def timed(spec: Scenario, purpose: str) -> Outcome:
-        seconds.append(1)
-        return run(spec, purpose)
-
-    searching = SystemSearch(base, Limits(**limits), timed, lambda _: None, lambda: sum(seconds))
-    searching.search()
-    return searching
+def system(more: str = "", nodes: int = 3) -> Scenario:
+    text = SYSTEM.replace("[linearizable]", "[linearizable, durable]").replace("count: 3", f"count: {nodes}")
+    Path("s.yaml").write_text(f"{text}\n{more}\n")
+    return scenario(Path("s.yaml"))
 
 
-def has_long_partition(spec: Scenario) -> bool:
-    return any(fault.fault == "partition" and fault.for_s >= 3 for fault in spec.experiment.faults)
+def only(*kinds: str) -> Scenario:
+    return system(f"fuzz: {{exclude: [{', '.join(kind for kind in FAULT_KINDS if kind not in kinds)}]}}")
 
 
-def seed_with_four_faults(base: Scenario) -> int:
-    return next(s for s in count() if len((spec := draw(base, s)).experiment.faults) == 4 and has_long_partition(spec))
+def drawn(base: Scenario) -> list[Fault]:
+    return Schedules(base, 0, {}).draw(0, 400).experiment.faults
 
 
-@pytest.mark.parametrize("nodes", [1, 5])
-def test_schedules_are_valid_files_that_the_seed_decides(tmp_path: Path, nodes: int) -> None:
-    (tmp_path / "s.yaml").write_text(SYSTEM.replace("count: 3", f"count: {nodes}"))
-    base = scenario(tmp_path / "s.yaml")
-    for seed in range(5):
-        (tmp_path / "drawn.yaml").write_text(dump(draw(base, seed)))
-        assert load(tmp_path / "drawn.yaml") == draw(base, seed)
+def attested(spec: Scenario, **fields: object) -> Outcome:
+    hits = {entry: (fault.fault, fault.target.select) for entry, fault in enumerate(spec.experiment.faults)}
+    return replace(PASS, hits=hits, reached=len(hits), **fields)
 
 
-def test_faults_are_as_long_as_those_of_the_file(base: Scenario) -> None:
-    slow = replace(base.experiment, faults=[replace(base.experiment.faults[0], for_s=100)])
-    faults = [fault for seed in range(5) for fault in draw(replace(base, experiment=slow), seed).experiment.faults]
-    assert 30 <= min(fault.for_s for fault in faults if fault.for_s) <= 130
+def search(run: Callable[[Case], Outcome], jobs: int = 1, **limits: float) -> SystemSearch:
+    """Each run takes ten seconds."""
+    now_s, running = 0, []
+    searching = SystemSearch(only("power-cut", "partition"), Limits(**limits), lambda: now_s, jobs)
+    while True:
+        while len(running) < jobs and (case := searching.next_case()):
+            running.append(case)
+        if not running:
+            return searching
+        now_s += 10 / jobs
+        searching.record(running[0], run(running[0]))
+        running = list(filter(searching.is_wanted, running[1:]))
 
 
-def test_the_search_ends_at_the_first_limit(base: Scenario) -> None:
-    assert search(base, lambda *_: PASS, seeds=3, budget_s=9).verdicts == {"pass": 3}
-    assert search(base, lambda *_: PASS, seeds=9, budget_s=4).verdicts == {"pass": 4}
+def blackouts(case: Case) -> int:
+    return sum((f.fault, f.target.select) == ("power-cut", "all") for f in case.scenario.experiment.faults)
 
 
-def test_a_failure_shrinks_to_its_cause(base: Scenario) -> None:
-    def run(spec: Scenario, _: str) -> Outcome:
-        has_set = any(workload.type == "set" for workload in spec.experiment.workloads)
-        return LOST if has_set and has_long_partition(spec) else PASS
+@pytest.mark.parametrize("nodes", [1, 2, 5])
+def test_a_schedule_is_a_valid_file_that_the_seed_decides(nodes: int) -> None:
+    first, again = (Schedules(system(nodes=nodes), 3, {}).draw(3, 60) for _ in range(2))
+    Path("drawn.yaml").write_text(dump(first))
+    assert load(Path("drawn.yaml")) == first == again
 
-    (failure,) = search(base, run, first_seed=seed_with_four_faults(base)).failures
+
+def test_runs_side_by_side_share_the_moves_and_then_prefer_new_behaviour() -> None:
+    schedules = Schedules(only("stop", "reset"), 0, {})
+    moves = [schedules.draw(seed, 0).experiment.faults[0] for seed in range(8)]
+    assert len({(fault.fault, fault.target) for fault in moves}) == 8
+    kinds = Counter()
+    for seed in range(8, 108):
+        spec = schedules.draw(seed, 0)
+        kinds[kind := spec.experiment.faults[0].fault] += 1
+        schedules.learn(spec, attested(spec, behaviours={0: [f"error {seed if kind == 'reset' else 0}"]}))
+    assert kinds["reset"] > 2 * kinds["stop"] > 0
+
+
+@pytest.mark.parametrize("failover_s", [2, 40])
+def test_faults_last_from_far_below_to_above_the_measured_failover(failover_s: float) -> None:
+    schedules = Schedules(only("stop"), 0, {})
+    schedules.learn(first := schedules.draw(0, 0), attested(first, failovers_s=[failover_s]))
+    shares = [fault.for_s / failover_s for fault in schedules.draw(1, 60 * failover_s).experiment.faults]
+    assert min(shares) < 0.1 < 1.5 < max(shares) <= 3
+
+
+def test_damage_needs_consent_and_stays_on_a_minority() -> None:
+    def damaged(base: Scenario) -> set[tuple[str, str]]:
+        return {(f.fault, f.target.select) for f in drawn(base) if f.fault in ("wipe-disk", "bit-flip")}
+
+    consent = "fuzz: {include: [wipe-disk, bit-flip]}"
+    assert damaged(system(consent)) == {("wipe-disk", "server-1"), ("bit-flip", "server-1")}
+    assert damaged(system()) == damaged(system(consent, nodes=2)) == set()
+
+
+def test_a_store_in_memory_loses_one_node_at_a_time() -> None:
+    ends = [f for f in drawn(system("fuzz: {crashes: minority}")) if f.fault in ("kill", "power-cut", "restart")]
+    assert {fault.target.select for fault in ends} == {"old-leader", "old-follower-1"}
+
+
+@pytest.mark.parametrize("verdict", ["pass", "inconclusive"])
+def test_coverage_counts_judged_runs_and_names_what_was_left_out(verdict: str) -> None:
+    schedules = Schedules(only("kill", "power-cut", "disk-error"), 0, {"power-cut": "no seccomp"})
+    schedules.learn(spec := schedules.draw(0, 100), attested(spec, verdict=verdict))
+    coverage = schedules.coverage()
+    reasons = {what: why for why, names in coverage.untried.items() for what in names}
+    assert set(coverage.faults) == {"kill", "disk-error"} - reasons.keys()
+    assert bool(coverage.faults) == (verdict == "pass")
+    assert "no seccomp" in reasons["power-cut"]
+    assert "fuzz.exclude" in reasons["pause"]
+
+
+def test_a_file_that_excludes_everything_is_refused() -> None:
+    with pytest.raises(SpecError, match=r"fuzz\.exclude"):
+        drawn(only())
+
+
+def test_the_search_ends_at_the_first_limit() -> None:
+    limits_s = []
+    assert search(lambda _: PASS, seeds=3, budget_s=90).verdicts == {"pass": 3}
+    search(lambda case: limits_s.append(case.scenario.experiment.duration_s) or PASS, seeds=9, budget_s=32)
+    assert limits_s == [28, 18, 8]
+
+
+@pytest.mark.parametrize("jobs", [1, 4])
+def test_a_failure_shrinks_to_its_cause(jobs: int) -> None:
+    (failure,) = search(lambda case: LOST if blackouts(case) else PASS, jobs, shrink_s=300).failures
     (fault,), (workload,) = failure.scenario.experiment.faults, failure.scenario.experiment.workloads
-    assert (fault.fault, fault.at_s, workload.type) == ("partition", 2, "set")
-    assert 3 <= fault.for_s < 6
-    assert failure.scenario.topology.system.promises == ["durable"]
+    assert (fault.fault, workload.type, failure.scenario.topology.system.promises) == ("power-cut", "set", ["durable"])
     assert (failure.failed, len(failure.repeats)) == (5, 5)
 
 
+def test_a_rare_cause_is_repeated_within_the_file() -> None:
+    found = search(lambda case: LOST if case.purpose == "search" or blackouts(case) > 2 else PASS, shrink_s=300)
+    assert [fault.fault for fault in found.failures[0].scenario.experiment.faults] == ["power-cut"] * 3
+
+
 @pytest.mark.parametrize("other", [PASS, replace(LOST, kinds=["ready"]), Outcome(verdict="inconclusive")])
-def test_one_failure_in_three_does_not_shrink_and_new_runs_give_the_rate(base: Scenario, other: Outcome) -> None:
-    outcomes = {"search": cycle([LOST]), "shrink": cycle([LOST, other, other]), "repeat": cycle([other, LOST])}
-    seed = seed_with_four_faults(base)
-    (failure,) = search(base, lambda _, purpose: next(outcomes[purpose]), first_seed=seed).failures
-    assert failure.scenario == draw(base, seed)
-    assert failure.tried == SHRINK_RUNS_MAX
+def test_another_outcome_does_not_shrink_and_new_runs_give_the_rate(other: Outcome) -> None:
+    outcomes = {"search": cycle([LOST]), "shrink": cycle([other]), "repeat": cycle([other, LOST])}
+    (failure,) = search(lambda case: next(outcomes[case.purpose])).failures
+    assert len(failure.scenario.experiment.faults) == failure.drawn_faults
     assert (failure.failed, len(failure.repeats)) == (2, 5)
 
 
-def test_shrinking_has_a_time_limit_and_only_the_first_of_a_kind_gets_it(base: Scenario) -> None:
-    seed = seed_with_four_faults(base)
-    first, second = search(base, lambda *_: LOST, first_seed=seed, seeds=2, keep_going=True, shrink_s=3).failures
-    assert (first.tried, len(first.scenario.experiment.faults)) == (3, 3)
-    assert (second.tried, second.repeats) == (0, [])
+def test_shrinking_has_a_time_limit_and_only_the_first_of_a_kind_gets_it() -> None:
+    first, second = search(lambda _: LOST, seeds=2, keep_going=True, shrink_s=30).failures
+    assert (first.tried, second.tried, second.repeats) == (3, 0, [])
 
 
-@pytest.mark.parametrize(
-    ("verdict", "attested", "runs", "code", "repeats"),
-    [
-        ("fail", False, 99, errors.FAILED, 5),
-        ("fail", True, 1, errors.INTERRUPTED, 0),
-        ("pass", True, 99, errors.OK, None),
-        ("pass", False, 99, errors.INCONCLUSIVE, None),
-    ],
-    ids=["violation", "ctrl-c", "pass", "every fault missed"],
-)
-@pytest.mark.usefixtures("base")
-def test_the_command_saves_a_violation(
-    tmp_path: Path, monkeypatch, capsys, *, verdict: str, attested: bool, runs: int, code: int, repeats: int | None
-) -> None:
-    def run_once(_spec: Scenario, _files: object, _seed: int, _arguments: object, directory: Path) -> object:
-        if int(directory.name) > runs:
-            raise CommandError("interrupted", errors.INTERRUPTED)
-        directory.mkdir()
-        faults = [SimpleNamespace(attested=False), SimpleNamespace(attested=attested)]
-        kinds = ["linearizability"] if verdict == "fail" else []
-        result = SimpleNamespace(verdict=verdict, convicted_by=kinds, reason="Stale.", faults=faults, notes=[])
-        return SimpleNamespace(result=result)
-
-    monkeypatch.setattr("ha.cli.fuzz_system.run_once", run_once)
-    monkeypatch.setattr("ha.cli.fuzz_system.require_runnable", lambda topology, _: topology)
-    monkeypatch.chdir(tmp_path)
-    assert main(["fuzz", "s.yaml", "--seed", "1", "--seeds", "1", "--json"]) == code
-    failures = json.loads(capsys.readouterr().out)["failures"]
-    expected = [] if repeats is None else [(repeats, repeats, 1)]
-    assert [(one["failed"], one["runs"], scenario(one["repro"]).seed) for one in failures] == expected
-
-
-def test_a_bad_client_class_is_refused_before_any_run(tmp_path: Path, monkeypatch, capsys) -> None:
-    monkeypatch.chdir(tmp_path)
-    Path("s.yaml").write_text(re.sub(r"client: .*", "client: {type: 'absent:Client'}", SYSTEM))
-    assert main(["fuzz", "s.yaml", "--seeds", "1"]) == errors.BAD_INPUT
-    assert "s.yaml: client.type: cannot import absent" in capsys.readouterr().err
-    assert not Path("runs").exists()
+def test_lines_of_one_statement_are_of_one_kind() -> None:
+    elected = kind_of_line("10:00:01 8e9e05c5 became leader at term 2")
+    assert elected == kind_of_line("10:07:44 fd422379 became leader at term 13")
+    assert elected != kind_of_line("10:00:01 8e9e05c5 became follower at term 2")

@@ -1,0 +1,286 @@
+"""The episodes of a search in a System: short chains of faults, each of which begins on a recovered cluster.
+
+Independent random faults rarely expose a replicated store, because the healthy majority repairs what one node gets
+wrong. So most patterns provoke a mistake, and then take away the nodes that would hide it. Targets are the parts that
+the nodes had when the episode began, so an episode means the same in any run and at any place in a schedule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from ha.spec import Fault, FaultName, MomentName, SystemSpec, Target
+from ha.spec.custom.rules import FAULTS
+from ha.spec.custom.system import DAMAGE
+from ha.spec.faults import FAULT_KINDS
+from ha.spec.schedule import Moment
+from ha.spec.vocabulary import CLIENTS
+from ha.world import Random
+
+CRASHES: tuple[FaultName, ...] = ("power-cut", "torn-write", "kill")
+DISK_FAILURES: tuple[FaultName, ...] = ("disk-error", "disk-full", "bit-flip")
+"""A correct program may exit or refuse all work after these. So a crash follows, whose end starts it again."""
+_ABSENCES: tuple[FaultName, ...] = ("partition", "pause", "kill")
+_LEADER, _FOLLOWER, _TRIGGER = (Target(select=name) for name in ("old-leader", "old-follower-1", "trigger"))
+_BRIEF_S = 0.05
+_CUT_S = 0.6
+"""Enough to inject a power cut."""
+
+
+class Move(NamedTuple):
+    """What the search chooses: a key of `PATTERNS`, its main fault, and a key of `targets`."""
+
+    pattern: str
+    kind: FaultName
+    target: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.target}" + ("" if self.pattern == "alone" else f" ({self.pattern})")
+
+
+class Pace(NamedTuple):
+    """The times of a system. `patience_s`: the longest wait for a failover."""
+
+    failover_s: float
+    start_s: float
+    patience_s: float
+
+
+def targets(system: SystemSpec) -> dict[str, Target]:
+    """Return the targets of moves, by their name in a summary. Without a leader probe, the leader is any node."""
+    main = system.leader_role or system.client_role
+    count = system.roles[main].count
+    found = {"all": Target(select="all")}
+    if count > 1:
+        found |= {"leader": _LEADER, "follower": _FOLLOWER}
+    if count > 2:
+        found |= {"followers": Target(select="old-followers")}
+    if count > 4:
+        found |= {take: Target(select=main, take=take) for take in ("minority", "majority")}
+    for name, role in system.roles.items() if len(system.roles) > 1 else ():
+        found[f"every {name}"] = Target(select=name)
+        if name != main and role.count > 1:
+            found[f"one {name}"] = Target(select=f"{name}-leader" if role.leader else name, take="one")
+    return found
+
+
+def moves(system: SystemSpec) -> Iterator[Move]:
+    """Yield all moves, including those that do not fit the system or its file."""
+    known = targets(system)
+    for kind in FAULTS:
+        if kind in DAMAGE:  # always the same node, so that the damage cannot add up to a majority
+            yield from (Move("alone", kind, f"{name}-1") for name in system.roles)
+        else:
+            yield from (Move("alone", kind, target) for target in known)
+    for name, (_, kinds, aims) in PATTERNS.items():
+        yield from (Move(name, kind, target) for kind in kinds for target in aims if target in known)
+
+
+def after_recovery(faults: list[Fault], calm_s: float | None) -> list[Fault]:
+    """Return the faults as an episode, which begins when the system has served again for `calm_s`."""
+    first = replace(faults[0], follows="end", at_s=0.0, when="recovered", within_s=None, after_s=calm_s)
+    return [first, *faults[1:]]
+
+
+@dataclass
+class Episodes:
+    """Draws the faults of moves. Each fault follows the start of the previous one, unless it states otherwise."""
+
+    system: SystemSpec
+    pace: Pace
+    random: Random
+    left_out: Collection[FaultName]
+
+    def draw(self, move: Move) -> list[Fault]:
+        target = targets(self.system).get(move.target, Target(select=move.target))
+        return after_recovery(list(PATTERNS[move.pattern][0](self, move.kind, target)), self._between(0.1, 0.4))
+
+    def alone(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        if kind == "bit-flip":  # a program reads its files when it starts
+            yield self._fault(kind, target, for_s=round(1 + 2 * self.pace.start_s, 2))
+            yield self._fault("kill", target, for_s=_BRIEF_S)
+            yield self._fault("kill", target, at_s=round(1 + 2 * self.pace.start_s, 2), for_s=1.0)
+        elif kind in DISK_FAILURES:
+            yield self._fault(kind, target, for_s=self._between(0.2, 0.8))
+            yield self._crash(target, follows="end", at_s=self._between(0.01, 0.5))
+        else:
+            yield self._fault(kind, target)
+
+    def depose(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Let a successor serve while clients still reach the old leader. They may first have to time out."""
+        linger_s = round(min(self.system.client.timeout_s, 5) + 0.3, 2)
+        yield self._fault(kind, target, until=self._failover, for_s=self.pace.patience_s, linger_s=linger_s)
+
+    def partly(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Cut one link or one direction, so that the nodes disagree about who is alive."""
+        peer = _FOLLOWER if target == _LEADER else _LEADER
+        ways: list[dict[str, Any]] = [{"source": peer}, {"direction": "inbound"}, {"direction": "outbound"}]
+        yield self._fault(kind, target, for_s=self._failovers(1.5, 4), **self.random.choice(ways))
+
+    def lease(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Make the lease of an isolated leader look longer to itself, or shorter to the others."""
+        (isolation,) = self.depose("partition", _LEADER)
+        offset_s = self._failovers(10, 3600) * (-1 if target == _LEADER else 1)
+        yield isolation
+        yield replace(isolation, fault=kind, target=target, offset_s=offset_s)
+
+    def succession(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Hit each new leader and let the previous one return, so that several logs have unreplicated tails."""
+        rounds = self.random.randint(2, 4)
+        yield from self._slow_down(rounds + 1)
+        moment: dict[str, Any] = {}
+        for _ in range(rounds + 1):
+            reign_s = self.random.choice([None, self._failovers(0.02, 0.6)])
+            linger_s = round((reign_s or 0) + _BRIEF_S, 2)
+            yield self._fault(kind, target, until="new-leader", for_s=self._limit_s, linger_s=linger_s, **moment)
+            target, moment = _TRIGGER, {"when": "new-leader", "within_s": self._limit_s, "after_s": reign_s}
+
+    def election(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Restart the voters before the winner reaches them. A node that missed the election then asks them again."""
+        yield from self._slow_down(2)
+        yield self._fault("kill", _LEADER, until="new-leader", for_s=self._limit_s)
+        yield self._until_served("partition", _TRIGGER, when="new-leader", within_s=self._limit_s)
+        voters = Target(select="followers") if target.select == "old-followers" else target
+        yield self._fault(kind, voters, for_s=_BRIEF_S, within_s=self._limit_s)
+
+    def flapping(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Hit nodes again while they start, recover their data or vote."""
+        if target == _LEADER:  # the others become rivals for its vote
+            rivals = Target(select="old-followers")
+            yield self._fault("partition", rivals, source=rivals, for_s=self._failovers(3, 5))
+        yield self._fault(kind, target, for_s=self._failovers(0.05, 1))
+        for _ in range(self.random.randint(2, 3)):
+            up_s = self._between(self.pace.start_s / 2, self.pace.start_s + 1.5 * self.pace.failover_s)
+            yield self._fault(kind, target, follows="end", at_s=up_s, for_s=_BRIEF_S)
+
+    def twice(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """A bad repair of a file shows only when the writes after it are recovered too."""
+        yield self._fault(kind, target, for_s=_BRIEF_S)
+        yield from after_recovery([self._crash(target)], self._between(0.1, 0.5))
+
+    def quorum(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Commit on a bare majority, and hit one of its nodes. Then leave it alone with the nodes that lag."""
+        followers = [one for one in self._followers if one != target]
+        yield from self._change_majority(kind, target, followers if target == _LEADER else [*followers, _LEADER], 0)
+
+    def comeback(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """As `quorum`, but the node that lags is a deposed leader with an unreplicated tail."""
+        failover_s = max(1.5 * self.pace.failover_s, min(self.system.client.timeout_s, 5))
+        yield from self._change_majority(kind, target, [_LEADER, *self._followers[1:]], failover_s)
+
+    def catch_up(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Let a node lag so far that it may need a snapshot, hit it while it catches up, and then depend on it."""
+        absence = self.random.choice(_ABSENCES)
+        yield self._fault(absence, target, for_s=round(self.pace.failover_s + self._between(1.5, 6), 2))
+        moment = "started" if absence == "kill" else self._call()
+        after_s = self._failovers(0.02, 1) if absence == "kill" else None
+        within_s = round(2 * self.pace.start_s + self.pace.failover_s, 2)
+        yield self._fault(kind, target, follows="end", when=moment, within_s=within_s, after_s=after_s, for_s=_BRIEF_S)
+        yield self._until_served("kill", _FOLLOWER if target == _LEADER else _LEADER)
+
+    def crash_point(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Stop a node between two steps of an update of its files, and the others before they can repair it."""
+        yield self._fault("slow-disk", target, latency_s=0.01, for_s=0.2)
+        yield self._fault(kind, _TRIGGER, when=self._call(), within_s=3.0, for_s=_CUT_S)
+        yield self._crash(target)
+
+    def _change_majority(self, kind: FaultName, pivot: Target, others: list[Target], lead_s: float) -> Iterator[Fault]:
+        lagging, lag_s = len(others) // 2, self._between(0.3, 1)
+        for node in others[:lagging]:
+            absence = self.random.choice(_ABSENCES[:2] if node == _LEADER else _ABSENCES)
+            yield self._fault(absence, node, for_s=round(lead_s + lag_s + _CUT_S, 2))
+        if kind in DISK_FAILURES:
+            yield self._fault(kind, pivot, at_s=round(lead_s, 2), for_s=lag_s)
+            yield self._crash(pivot, follows="end")
+        else:
+            yield self._fault(kind, pivot, at_s=round(lead_s + lag_s, 2), for_s=self._between(0.1, _CUT_S))
+        for node in others[lagging:]:
+            yield self._until_served(self.random.choice(_ABSENCES), node)
+
+    def _slow_down(self, failovers: int) -> Iterator[Fault]:
+        """Mostly, stretch the steps of a protocol, so that candidates collide and faults fall between two steps."""
+        kinds: list[FaultName | None] = ["delay", "delay", "slow-disk", None]
+        if kind := self.random.choice(kinds):
+            for_s = self._failovers(1.5 * failovers, 2 * failovers)
+            yield self._fault(kind, Target(select="all"), latency_s=self._failovers(0.04, 0.2), for_s=for_s)
+
+    def _fault(self, kind: FaultName, target: Target, **given: Any) -> Fault:  # noqa: ANN401  (fields of Fault)
+        """Return a fault, and draw the fields that it needs besides the given ones."""
+        drawn: Mapping[str, dict[str, Any]] = {
+            "throttle": {"share": self._between(0.01, 0.1)},
+            "delay": {"latency_s": self._failovers(0.03, 1)},
+            "slow-disk": {"latency_s": self._failovers(0.03, 1)},
+            "bandwidth": {"bytes_per_s": round(self._between(1e3, 1e5))},
+            "packet-loss": {"share": self._between(0.1, 0.6)},
+            "clock-offset": {"offset_s": self._failovers(0.5, 3600) * self.random.choice([-1, 1])},
+        }
+        fields = {"follows": "start", **drawn.get(kind, {})}
+        if not FAULT_KINDS[kind].instant:  # a fault of links or disks needs some traffic to have an effect
+            fields["for_s"] = max(_BRIEF_S if kind in CRASHES else 0.15, self._failovers(0.03, 3))
+        if target.select == "all" and "from" in FAULT_KINDS[kind].optional:
+            fields["source"] = target if len(self.system.node_roles) > 1 else Target(select=CLIENTS)
+        return Fault(fault=kind, target=target, **fields | given)
+
+    def _crash(self, target: Target, **given: Any) -> Fault:  # noqa: ANN401
+        """A kill would let unsynced data survive. It stands in where there are no power cuts."""
+        kind: FaultName = "kill" if "power-cut" in self.left_out else "power-cut"
+        return self._fault(kind, target, for_s=_BRIEF_S, **given)
+
+    def _until_served(self, kind: FaultName, target: Target, **given: Any) -> Fault:  # noqa: ANN401
+        return self._fault(kind, target, until="recovered", for_s=self._limit_s, linger_s=0.2, **given)
+
+    def _call(self) -> Moment:
+        return self.random.choice([Moment(sync=round(self._between(1, 8))), Moment(rename=self.random.randint(1, 2))])
+
+    @property
+    def _followers(self) -> list[Target]:
+        count = self.system.roles[self.system.leader_role or self.system.client_role].count
+        return [Target(select=f"old-follower-{i}") for i in range(1, count)]
+
+    @property
+    def _failover(self) -> MomentName:
+        return "new-leader" if self.system.leader_role else "recovered"
+
+    @property
+    def _limit_s(self) -> float:
+        return round(1 + self.pace.start_s + 3 * self.pace.failover_s, 1)
+
+    def _failovers(self, least: float, most: float) -> float:
+        return min(3600, self._between(least * self.pace.failover_s, most * self.pace.failover_s))
+
+    def _between(self, least: float, most: float) -> float:
+        """Draw log-uniformly: each order of magnitude is as likely as any other."""
+        return max(0.01, round(float(least * (most / least) ** self.random.random()), 2))
+
+
+_Pattern = Callable[[Episodes, FaultName, Target], Iterator[Fault]]
+PATTERNS: Mapping[str, tuple[_Pattern, tuple[FaultName, ...], tuple[str, ...]]] = {
+    "alone": (Episodes.alone, (), ()),
+    "failover": (Episodes.depose, _ABSENCES, ("leader",)),
+    "partly": (Episodes.partly, ("partition",), ("leader", "follower")),
+    "lease": (Episodes.lease, ("clock-offset",), ("leader", "followers")),
+    "succession": (Episodes.succession, (*_ABSENCES, "power-cut"), ("leader",)),
+    "election": (Episodes.election, ("kill", "power-cut"), ("followers",)),
+    "flapping": (Episodes.flapping, ("kill", "power-cut"), ("leader", "all")),
+    "twice": (Episodes.twice, ("torn-write",), ("all",)),
+    "quorum": (Episodes.quorum, ("power-cut", "disk-error", "kill"), ("leader", "follower")),
+    "comeback": (Episodes.comeback, ("power-cut", "kill", "partition"), ("follower",)),
+    "catch-up": (Episodes.catch_up, ("power-cut", "kill"), ("leader", "follower")),
+    "crash point": (Episodes.crash_point, CRASHES, ("all",)),
+}
+"""How to draw each pattern, and its faults and targets. `alone` takes them all."""
+FIRST = (
+    Move("alone", "power-cut", "all"),
+    Move("failover", "partition", "leader"),
+    Move("quorum", "power-cut", "follower"),
+    Move("twice", "torn-write", "all"),
+    Move("failover", "kill", "leader"),
+    Move("alone", "disk-error", "all"),
+    Move("quorum", "power-cut", "leader"),
+    Move("lease", "clock-offset", "leader"),
+)
+"""These expose the most common defects, and measure the system's times."""

@@ -1,0 +1,112 @@
+"""What one real run means for the search: its verdict, the faults that took effect, and how the system behaved."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import pairwise
+from math import inf
+
+import msgspec
+
+from ha.chaos.injector import describe_target
+from ha.fuzz.system_episodes import CRASHES
+from ha.history import ComponentExit, LeaderClaim, NodeReady
+from ha.history.log_kinds import kind_of_line
+from ha.history.result import Run, Verdict
+from ha.spec import Checker, Fault, Scenario
+
+_LOG_LINES_MAX = 5000
+"""Of each node. A program may log every request."""
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """One run. `kinds`: the checkers that failed it. `directory`: what it recorded. An *entry* indexes its faults."""
+
+    verdict: Verdict
+    kinds: list[Checker] = []
+    reason: str = ""
+    directory: str = ""
+    notes: list[str] = []
+    reached: int = 0
+    """How many faults had their turn."""
+    hits: dict[int, tuple[str, str]] = {}
+    """By entry: kind and target of each attested fault."""
+    suspect: int = 0
+    """The last entry before the violation."""
+    behaviours: dict[int, list[str]] = {}
+    """By the first entry of each episode."""
+    log_kinds: list[str] = []
+    failovers: int = 0
+    failovers_s: list[float] = []
+    """Only of failovers on a cluster without other faults."""
+    starts_s: list[float] = []
+    ready_s: float = 0.0
+
+    @property
+    def attested(self) -> int:
+        return len(self.hits)
+
+
+def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str = "") -> Outcome:
+    """`logs`: the text of each node's log. Some faults may miss, but if all do, the schedule was not tested."""
+    result, faults, system = run.result, scenario.experiment.faults, scenario.topology.system
+    assert system is not None
+    records = {one.entry: one for one in result.faults if one.entry is not None}
+    hits = {
+        entry: (one.fault, _target(faults[entry], has_leader=system.leader_role is not None))
+        for entry, one in records.items()
+        if one.attested
+    }
+    is_untested = result.verdict == "pass" and faults and not hits
+    firsts = {entry: records[entry] for entry in sorted(records) if faults[entry].when == "recovered"}
+    spans_s = pairwise([*(one.injected_s for one in firsts.values()), inf])
+    claims = [e for e in run.events if isinstance(e, LeaderClaim) and e.leads and e.role == system.leader_role]
+    violated_s = min((c.at_s for c in result.claims if c.checker in result.convicted_by[:1] and c.at_s), default=inf)
+    deposed = [one.until for entry, one in firsts.items() if faults[entry].until == "new-leader"]
+    return Outcome(
+        verdict="inconclusive" if is_untested else result.verdict,
+        kinds=result.convicted_by,
+        reason="No fault is attested." if is_untested else result.reason,
+        directory=directory,
+        notes=result.notes,
+        reached=len(records),
+        hits=hits,
+        suspect=max((entry for entry in hits if records[entry].injected_s <= violated_s), default=0),
+        behaviours={i: sorted(set(_behaviours(run, claims, *span))) for i, span in zip(firsts, spans_s, strict=True)},
+        log_kinds=sorted({kind_of_line(line) for log in logs for line in log.splitlines()[-_LOG_LINES_MAX:]}),
+        failovers=sum(a.node != b.node for a, b in pairwise(claims)),
+        failovers_s=[wait.waited_s for wait in deposed if wait and wait.has_come],
+        starts_s=list(_starts_s(run)),
+        ready_s=result.ready_s,
+    )
+
+
+def _target(fault: Fault, *, has_leader: bool) -> str:
+    select = fault.target.select
+    if select == "trigger":
+        return "new leader" if fault.when == "new-leader" else "one node"
+    if not select.startswith("old-"):
+        return describe_target(fault.target)
+    return select.split("-")[1] if has_leader else "all but one" if select == "old-followers" else "one node"
+
+
+def _behaviours(run: Run, claims: list[LeaderClaim], start_s: float, end_s: float) -> Iterator[str]:
+    """Yield the sequence of leaders, the errors of clients and the exits, without the names of nodes."""
+    leaders = [one.node for one in claims if one.at_s < start_s][-1:]
+    leaders += [one.node for one in claims if start_s <= one.at_s < end_s]
+    yield f"leaders {[leaders.index(node) for node in leaders]}"
+    for type_, error in {(o.type, o.error) for o in run.operations if o.error and start_s <= o.invoked_s < end_s}:
+        yield f"{type_} {kind_of_line(error)}"
+    for event in run.events:
+        if isinstance(event, ComponentExit) and start_s <= event.at_s < end_s:
+            yield f"exit {event.process} {event.code} {event.signal}"
+
+
+def _starts_s(run: Run) -> Iterator[float]:
+    """Yield the times from the end of a crash until the probe of the node passed."""
+    changes = [event for event in run.events if isinstance(event, NodeReady)]
+    for fault in run.result.faults:
+        if fault.fault in CRASHES and fault.undone_s is not None:
+            change = next((one for one in changes if one.node in fault.nodes and one.at_s > fault.undone_s), None)
+            if change is not None and change.ready:
+                yield change.at_s - fault.undone_s
