@@ -44,6 +44,7 @@ nav:
       - Test your own system: systems/own-system.md
       - Clients and promises: systems/clients.md
       - Run the example systems: systems/example-systems.md
+      - Power cuts: systems/power-cuts.md
       - Keep your system running: systems/keep-a-system.md
       - Check a recorded history: systems/check-a-history.md
   - For all users:

@@ -166,6 +166,7 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
         "stops every write in the middle and kills its process. For a real program, a power cut that keeps a prefix "
         "of the unsynced data",
         "every process confirms it; the torn writes. For a real program, the bytes that each file lost and kept",
+        cuts_power=True,
         disk=True,
     ),
     "clock-offset": FaultKind(
