@@ -125,6 +125,7 @@ class RunningSystem:
         led = [name for name, role in roles.items() if role.leader is not None]
         period_s = max(pause_s(probe, _POLL_S) for role in roles.values() for probe in (role.ready, role.leader))
         problems, unready = ["no probe has finished"], dict.fromkeys(self._nodes.nodes, "")
+        earlier = {node: len(exits) for node, exits in self._nodes.exits.items()}
         with trio.move_on_after(timeout_s):
             while True:
                 unready = await view.unready([node for node in self._nodes.nodes if self._nodes.is_on(node)])
@@ -135,6 +136,10 @@ class RunningSystem:
                     return
                 on_wait(problems[0])
                 await trio.sleep(period_s)
+        for node in unready if self._was_ready else ():
+            if len(exits := self._nodes.exits[node][earlier[node] :]) > 1:
+                reason = f"{node} cannot start again: {exits[-1]} ({len(exits)} attempts in {timeout_s:g} s)"
+                raise NotReadyError(reason + self._nodes.log_end(node))
         node = max(unready or view.voters, key=lambda node: bool(self._nodes.exits[node]))
         problems += self._nodes.exits[node][-1:]
         refusing = {self._system.node_roles[node] for node, reason in unready.items() if "refused" in reason}
