@@ -47,7 +47,7 @@ from ha.model.kube.kinds import CONFIG_MAP, NODE, Object
 from ha.model.kube.taints import UNINITIALIZED, has_taint
 from ha.spec import Experiment, Step, Topology
 from ha.spec.expect import CLUSTER
-from ha.spec.faults import needs_listener
+from ha.spec.faults import intercepted_calls
 from ha.spec.kubernetes.front_files import front_delay_s
 from ha.spec.kubernetes.manifests import read_manifests
 from ha.spec.machines import spare_machines
@@ -136,7 +136,7 @@ def plan_cluster(
         member_link_faults=experiments is None
         or bool(topology.sites)
         or any(hits_member_links(topology, one) for one in experiments),
-        disk_faults=experiments is None or any(needs_listener(f) for one in experiments for f in one.faults),
+        intercepted=intercepted_calls(experiments),
         programs=programs,
     )
 

@@ -54,7 +54,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """By node."""
     members: dict[str, Address]
     """Client addresses of the etcd members, by node. A member has the name of its node. Dead ones count."""
-    disk_faults: bool = False
+    intercepted: tuple[str, ...] = ()
     """Whether faults may hit the disks of etcd members."""
     relayed_members: dict[str, Address] = {}
     """Where real etcd members accept their peers, behind their relays, by node. Empty: there are no relays."""
@@ -174,7 +174,7 @@ def plan(
     cluster_token: str,
     certificates: Certificates | None = None,
     member_link_faults: bool = False,
-    disk_faults: bool = False,
+    intercepted: tuple[str, ...] = (),
     service_subnet: str = "",
     virtual_ip: str = "",
     programs: Engine[Plan] | None = None,
@@ -184,7 +184,7 @@ def plan(
     """Plan a cluster. `addresses` are by node name. Without `certificates` the cluster is insecure.
 
     `member_link_faults`: faults may hit links between etcd members. On loopback, real members get relays.
-    `disk_faults`: faults may hit the disks of etcd members. Then the syncs of real members are intercepted.
+    `intercepted`: the calls of real etcd members that faults need. See `ha.spec.faults.intercepted_calls`.
     `programs`: launches the programs of the topology, if it has any.
     `spares`: see `ha.spec.machines`. With spare machines, the plan follows the members that the store reports.
     `etcd_binary`: the executable with which real members start, instead of that of the topology.
@@ -215,7 +215,7 @@ def plan(
         endpoint=None if front_ip is None else Address(front_ip, API_SERVER),
         api_servers={name: Address(addresses[name], API_SERVER) for name in control_planes},
         members={name: Address(addresses[name], ETCD_CLIENT) for name in etcd_hosts},
-        disk_faults=disk_faults,
+        intercepted=intercepted,
         relayed_members={name: Address(addresses[name], ETCD_BEHIND_RELAY) for name in possible_hosts if is_relayed},
         balancer_stats=Address(front_ip, LOAD_BALANCER_STATS) if front_ip and balanced else None,
     )

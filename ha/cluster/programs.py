@@ -51,7 +51,7 @@ class _Programs(Engine[Plan]):
     def launch(self, plan: Plan, node: str) -> list[Launch]:
         launches = []
         for program in plan.topology.programs_on(node):
-            planned = plan_node(self.scope(plan, program, node), disk_faults=False)
+            planned = plan_node(self.scope(plan, program, node), intercepted=())
             config = msgspec.json.decode(planned.config, type=launcher.Config)
             env = {"KUBECONFIG": str(self._world.short_path(self.kubeconfig_path(plan))), **config.env}
             launches.append(Launch(program.name, "program", msgspec.structs.replace(config, env=env)))

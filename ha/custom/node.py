@@ -20,15 +20,16 @@ from ha.http import serve as serve_http
 from ha.spec.custom.system import PROBE_COMMAND_TIMEOUT_S
 from ha.world import Host
 from ha.world.real.disk import RealDisk
+from ha.world.real.disk_corruption import SET_UP_MARK
 from ha.world.real.folders import remove_tree
+from ha.world.real.host import RealHost
 from ha.world.real.listener import Listener
 from ha.world.real.namespaces.identity import SHARED_MEMORY, become_ordinary_user
 from ha.world.real.process_tree import ProcessTree, exit_like, open_process_tree
-from ha.world.real.sync_interception import DiskCalls
+from ha.world.real.sync_interception import DiskCalls, add_calls
 
 PROGRAM = f"{__name__}:serve"
 DATA = "data"
-SET_UP_MARK = "set-up"
 PROBE_PORT = 64999
 _CANNOT_EXECUTE = 127
 """The exit code of a shell in that case."""
@@ -46,7 +47,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     probes: dict[str, list[str]]
     """The commands of probes, by the path that runs them."""
     stop_signal: str
-    disk_faults: bool
+    intercepted: tuple[str, ...]
 
 
 class CommandResult(msgspec.Struct, frozen=True):
@@ -95,22 +96,23 @@ async def _start_services(host: Host, config: Config, tree: ProcessTree, service
         await services.start(serve_http, await host.net.listen(PROBE_PORT), run_probe)
 
 
-def _intercept(host: Host, config: Config) -> DiskCalls:
+def _intercept(host: Host, config: Config) -> DiskCalls | None:
+    assert isinstance(host, RealHost)
     assert isinstance(host.disk, RealDisk), "a user's system runs only in the real world"
     listener = Listener()
-    calls = DiskCalls(listener, host.disk.faults, Path(config.disk))
-    calls.is_setting_up = True
+    if calls := add_calls(listener, config.intercepted, host.disk.faults, host.clock, Path(config.disk)):
+        calls.is_setting_up = True
     try:
         listener.run_in_thread()
     except OSError as error:
-        host.log("faults cannot reach the disk of this program", error=str(error))
+        host.log("faults cannot reach the disk or the clock of this program", error=str(error))
     return calls
 
 
 async def _run_program(host: Host, config: Config, tree: ProcessTree, stopping: trio.CancelScope) -> int:
     """Returns the status of the program, or that of a set-up that failed."""
     program = None
-    calls = _intercept(host, config) if config.disk_faults else None
+    calls = _intercept(host, config) if config.intercepted else None
     try:
         with stopping:
             if status := await _set_up(config, tree):

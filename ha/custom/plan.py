@@ -20,7 +20,7 @@ def scope_of(world: RealWorld, system: SystemSpec, node: str) -> Scope:
     return Scope(system, node, addresses, str(data))
 
 
-def plan_node(scope: Scope, *, disk_faults: bool) -> NodePlan:
+def plan_node(scope: Scope, *, intercepted: tuple[str, ...]) -> NodePlan:
     name = scope.system.node_roles[scope.node]
     role = scope.system.roles[name]
     probes = {"/ready": role.ready, "/leader": role.leader}
@@ -33,7 +33,7 @@ def plan_node(scope: Scope, *, disk_faults: bool) -> NodePlan:
         setup=role.setup and _expand_all(role.setup, scope),
         probes={path: _expand_all(probe.command, scope) for path, probe in probes.items() if probe and probe.command},
         stop_signal=role.stop_signal,
-        disk_faults=disk_faults,
+        intercepted=intercepted,
     )
     return NodePlan(
         name=scope.node,

@@ -10,12 +10,12 @@ from math import inf
 import trio
 
 from ha.check.exits import GRACE_S, STOPPED_BY_STEP
-from ha.custom.node import SET_UP_MARK
 from ha.custom.probes import describe_status
 from ha.spec.custom.system import SystemSpec
 from ha.system import NodePlan, Supervisor
 from ha.system.logs import log_end
 from ha.world import BitFlip, DiskError, DiskFull, Disturbance, Evidence, HoldKind, ProcessExit, ProcessInfo, Signal
+from ha.world.real.disk_corruption import SET_UP_MARK
 from ha.world.real.world import RealWorld
 
 _BACKOFF_S = 0.5

@@ -21,7 +21,7 @@ from ha.spec.custom.polling import pause_s
 from ha.spec.custom.system import SystemSpec
 from ha.spec.custom.templates import Scope
 from ha.spec.expect import CLUSTER
-from ha.spec.faults import needs_listener
+from ha.spec.faults import intercepted_calls
 from ha.system import EventLog, Findings, NotReadyError, StartFailedError, StepCall, Supervisor, System
 from ha.workload import Context, Driver
 from ha.world import Credentials, Evidence, Host, Random, World
@@ -54,10 +54,12 @@ class RunningSystem:
     credentials: Mapping[int, Credentials] = {}
     steps: Mapping[str, Callable[[StepCall], Awaitable[Evidence]]] = {}
 
-    def __init__(self, world: RealWorld, system: SystemSpec, *, disk_faults: bool, counts_lateness: bool) -> None:
+    def __init__(
+        self, world: RealWorld, system: SystemSpec, *, intercepted: tuple[str, ...], counts_lateness: bool
+    ) -> None:
         self._system, self._counts_lateness = system, counts_lateness
         self._scopes = {node: scope_of(world, system, node) for node in system.node_roles}
-        plans = {node: plan_node(scope, disk_faults=disk_faults) for node, scope in self._scopes.items()}
+        plans = {node: plan_node(scope, intercepted=intercepted) for node, scope in self._scopes.items()}
         self._nodes = SystemSupervisor(world, system, plans)
         self._running_since: dict[str, tuple[int, float]] = {}
         self._was_ready = False
@@ -183,9 +185,9 @@ class _Custom:
     ) -> RunningSystem:
         assert topology.system is not None, "see ha.systems"
         assert isinstance(world, RealWorld), "ha.spec refuses to simulate a user's programs"
-        disk_faults = experiments is None or any(needs_listener(f) for one in experiments for f in one.faults)
+        intercepted = intercepted_calls(experiments)
         counts_lateness = any(map(workloads.requires_rate, experiments or ()))
-        return RunningSystem(world, topology.system, disk_faults=disk_faults, counts_lateness=counts_lateness)
+        return RunningSystem(world, topology.system, intercepted=intercepted, counts_lateness=counts_lateness)
 
     def instrument(
         self,

@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from ha.spec.kubernetes.engines import engine_of
-from ha.spec.model import Fault, LogLine, Target, Topology
+from ha.spec.model import Experiment, Fault, LogLine, Target, Topology
 from ha.spec.problems import Report, nearest
 from ha.spec.vocabulary import COMPONENTS, FaultName, MomentName
 
@@ -139,7 +139,9 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
         instant=True,
     ),
     "disk-full": FaultKind(
-        "ENOSPC for every write that makes a file grow", _DISK_EVIDENCE, disk=True, ours_only=_INSIDE_ONLY
+        "ENOSPC for every write that makes a file grow. For a real program, for every write to its data",
+        "every process confirms it; the writes that failed",
+        disk=True,
     ),
     "disk-error": FaultKind(
         "EIO for every write and every sync. For the real etcd, only for every sync", _DISK_EVIDENCE, disk=True
@@ -171,10 +173,10 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     ),
     "clock-offset": FaultKind(
         "makes the wall clock of a node jump, forward or back",
-        "the clock before and after, as the processes of the node read it",
+        "the clock before and after, as the processes of the node read it. For real programs, the offset in their memory",
         required=("offset",),
         component=False,
-        ours_only=_INSIDE_ONLY,
+        ours_only="reaches no real program of a cluster except etcd",
     ),
     "clock-rate": FaultKind(
         "makes the wall clock of a node run too fast or too slow",
@@ -200,9 +202,15 @@ def is_crash(fault: Fault) -> bool:
     return fault.fault in ("kill", "wipe-disk") and fault.target.component is not None
 
 
-def needs_listener(fault: Fault) -> bool:
-    """Report whether the system calls of real programs must be intercepted from their start."""
-    return FAULT_KINDS[fault.fault].disk or fault.fault == "power-cut" or fault.counts_calls
+def intercepted_calls(experiments: Sequence[Experiment] | None) -> tuple[str, ...]:
+    """Return the groups of system calls to intercept in real programs, from their start. None: any fault may come."""
+    faults = [fault for one in experiments or () for fault in one.faults]
+    needed = {
+        "syncs": any(FAULT_KINDS[one.fault].disk or one.fault == "power-cut" or one.counts_calls for one in faults),
+        "writes": any(one.fault == "disk-full" for one in faults),
+        "clock": any(one.fault == "clock-offset" for one in faults),
+    }
+    return tuple(group for group, is_needed in needed.items() if is_needed or experiments is None)
 
 
 def crash_hint(fault: Fault) -> str:
@@ -241,6 +249,10 @@ def check_fields(fault: Fault, path: str, report: Report) -> None:
             report(f"{path}.{name}", f"{fault.fault} does not take {name!r}", allowed=allowed)
     if fault.target.component is not None and not kind.component:
         report(f"{path}.target.component", f"{fault.fault} hits whole nodes, not processes", allowed="no component")
+    _check_values(fault, path, report)
+
+
+def _check_values(fault: Fault, path: str, report: Report) -> None:
     if fault.fault == "kill" and fault.jitter_s is not None:
         if fault.target.component is not None:
             report(f"{path}.jitter", "only a whole node can boot later", allowed="no jitter, or no component")

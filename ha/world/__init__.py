@@ -223,12 +223,13 @@ class Processes(Protocol):
         env: Mapping[str, str] | None = None,
         disk_faults: bool = False,
         network_admin: bool = False,
+        intercepted: Sequence[str] = (),
     ) -> NoReturn:
         """Replace the calling process with the executable at the path ``argv[0]``, as execve(2) does.
 
         The process keeps its pid, name, labels, node and log. Its working directory is the disk of this process, and
-        `env` is its whole environment. Faults that work inside a process no longer affect it. With `disk_faults`, slow
-        disks and disk errors still do. Then every sync takes about 0.1 ms longer.
+        `env` is its whole environment. Faults that work inside a process no longer affect it, unless their calls are
+        `intercepted`: ``syncs``, ``writes`` or ``clock``. Those take a little longer. `disk_faults` means ``syncs``.
         With `network_admin` it may change the addresses of its node and send raw packets, on a network of namespaces.
 
         On a network of namespaces, all link faults affect it. On loopback, its connections to other nodes are disturbed

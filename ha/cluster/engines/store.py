@@ -71,7 +71,7 @@ class RealEtcd(Store):
             metrics_url=None if plan.topology.is_hardened else f"{plan.addresses[node]}:{ETCD_METRICS}",
             listen_peer=None if behind_relay is None else str(behind_relay),
             snapshot_count=etcd.snapshot_count,
-            disk_faults=plan.disk_faults,
+            intercepted=plan.intercepted,
             extra_args=etcd.extra_args,
         )
         found = [Launch("etcd", "etcd-binary", config)]

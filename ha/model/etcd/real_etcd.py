@@ -56,8 +56,8 @@ class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     quota_bytes: int = DEFAULT_QUOTA_BYTES
     progress_s: float = 1.0
     """Period of progress notifications. Our member has the same; etcd's default is ten minutes."""
-    disk_faults: bool = False
-    """Whether faults may hit its disk. Then every sync takes a little longer."""
+    intercepted: tuple[str, ...] = ()
+    """See `ha.world.Processes.execute`."""
     extra_args: list[str] = []
     """The user's flags. Each replaces ours of the same name."""
 
@@ -69,7 +69,7 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
     argv = arguments(config, await read_version(config.binary))
     host.log("executing", argv=argv)
     task_status.started()
-    host.processes.execute(argv, disk_faults=config.disk_faults)
+    host.processes.execute(argv, intercepted=config.intercepted)
 
 
 async def _wait_previous_member(host: Host, config: Config) -> None:

@@ -28,12 +28,7 @@ if TYPE_CHECKING:
 NODES_MAX = 100
 _ROLE_LENGTH_MAX = 60
 """A host name has at most 63 characters, and that of a node ends with its number."""
-_CLOCKS = "a foreign program reads the clock of the machine"
-UNSUPPORTED_FAULTS: Mapping[FaultName, str] = {
-    "disk-full": "only the syncs of a foreign program are intercepted, not its writes",
-    "clock-offset": _CLOCKS,
-    "clock-rate": _CLOCKS,
-}
+UNSUPPORTED_FAULTS: Mapping[FaultName, str] = {"clock-rate": "the clock of a real program can only jump"}
 """The faults that cannot hit a System, with the reason."""
 FAULTS = tuple(name for name in FAULT_KINDS if name not in UNSUPPORTED_FAULTS)
 _CLASS = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*:[^\W\d]\w*")

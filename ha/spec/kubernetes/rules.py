@@ -319,6 +319,8 @@ def check_real_engines(fault: Fault, targets: Targets, topology: Topology, path:
     if fault.fault == "wipe-disk" and fault.is_permanent:
         return  # only a step brings the member back
     for engine in real_engines(topology):
+        if (fault.fault, engine.name) == ("clock-offset", "etcd"):
+            continue
         if hosts := ", ".join(name for name in targets.candidates(HOSTS[engine.field]) if name in hit):
             message = f"the real {engine.title} on {hosts} does not support {fault.fault}, which {kind.ours_only}"
             remedy = "network: namespaces" if kind.link else "a fault of processes or links"

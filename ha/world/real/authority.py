@@ -25,6 +25,8 @@ from ha.world import Credentials, Identity
 _LIFETIME = timedelta(days=365)
 _BACKDATED = timedelta(minutes=5)
 """A certificate stays valid if the clock of the machine is set back a little."""
+_AGE = timedelta(days=2)
+"""Of the certificates of a new cluster. A real one is older than ``clock-offset`` can set a clock back."""
 
 
 class _Issuer(NamedTuple):
@@ -131,7 +133,7 @@ def _sign(
         .subject_name(_name(identity))
         .public_key(key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - _BACKDATED)
+        .not_valid_before(now - _AGE)
         .not_valid_after(now + lifetime)
         .add_extension(x509.BasicConstraints(ca=is_authority, path_length=None), critical=True)
         .add_extension(usage, critical=True)

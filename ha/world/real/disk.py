@@ -108,7 +108,10 @@ class DiskFaults:
         """Call before every write. `grows`: whether a file gets larger. Raises OSError."""
         self._refuse(DiskError, errno.EIO)
         if grows:
-            self._refuse(DiskFull, errno.ENOSPC)
+            self.require_space()
+
+    def require_space(self) -> None:
+        self._refuse(DiskFull, errno.ENOSPC)
 
     def tears_writes(self) -> bool:
         """Report whether the next write must be incomplete. The caller writes a part and then calls `kill_process`."""

@@ -52,6 +52,8 @@ class Disturbances:
         self._random = Random(f"{seed}/rot")  # noqa: S311  (reproducible on purpose)
         self._active: list[protocol.ActiveDisturbance] = []
         self._clocks: dict[str, ClockSkew] = {}
+        self._unseen: set[int] = set()
+        """The numbers of the clock faults that found no real program at their start."""
         self._flipped: list[tuple[BitFlip, FlippedBit]] = []
         self._flip_lock = trio.Lock()
         self._last_number = 0
@@ -79,6 +81,9 @@ class Disturbances:
             if not answers:
                 raise NotAttestedError(f"no process on {disturbance.node} reads its clock")
             evidence["clock_after"] = time.time() + answers[0].clock_offset_s
+            evidence |= _clocks_of_programs(answers)
+            if evidence.get("programs") == 0:  # they are still starting
+                self._unseen.add(active.number)
         elif isinstance(disturbance, LinkDisturbance):
             evidence["connections"] = sum(answer.connections[active.number] for answer in answers)
         return evidence
@@ -93,8 +98,10 @@ class Disturbances:
         if isinstance(disturbance, ClockDisturbance):
             clock = self._clock(disturbance.node)
             evidence["clock_before"] = self._change_clock(disturbance, clock.lift)
-            await self._apply([disturbance.node])
-            return evidence | {"clock_after": time.time() + clock.offset_s}
+            seen = _clocks_of_programs((await self._apply([disturbance.node])).processes.values())
+            if active.number in self._unseen and not seen.get("programs"):
+                raise NotAttestedError(f"undone, but no program on {disturbance.node} was seen with the wrong clock")
+            return evidence | {"clock_after": time.time() + clock.offset_s} | seen
         effects = (await self._apply(affected_nodes(disturbance), lifted=active.number)).effects
         if not effects:
             raise NotAttestedError("undone, but nothing was disturbed meanwhile, so there is no evidence")
@@ -167,6 +174,16 @@ class Disturbances:
         return {node: protocol.ClockError(clock.offset_s, clock.rate, now_s) for node, clock in disturbed.items()}
 
 
+def _clocks_of_programs(answers: Collection[protocol.DisturbancesSet]) -> dict[str, object]:
+    """Return the evidence from the real programs of a node, if it has any. Raises NotAttestedError."""
+    shifted = [answer.programs for answer in answers if answer.programs is not None]
+    if problem := next((one.problem for one in shifted if one.problem), None):
+        raise NotAttestedError(problem)
+    if offsets_s := [offset_s for one in shifted for offset_s in one.offsets_s]:
+        return {"programs": len(offsets_s), "clock_after": time.time() + offsets_s[0]}
+    return {"programs": 0} if shifted else {}
+
+
 class ProcessDisturbances:
     """Applies disturbances to the network, disk and clock of one process."""
 
@@ -183,7 +200,10 @@ class ProcessDisturbances:
         self._clock.error = clocks.get(self._node)
 
     def apply(self, request: protocol.SetDisturbances) -> protocol.DisturbancesSet:
+        before_s, shift = self._clock.offset_s(), self._clock.shift_programs
         self.set_active(request.active, request.clocks)
+        offset_s = self._clock.offset_s()
+        programs = shift(offset_s) if shift and offset_s != before_s else None
         connections = {
             active.number: self._routes.count_connections(active.disturbance.links)
             for active in request.active
@@ -191,7 +211,7 @@ class ProcessDisturbances:
         }
         if request.reset:
             connections[0] = self._routes.reset(request.reset)
-        return protocol.DisturbancesSet(request.id, connections, self._clock.offset_s())
+        return protocol.DisturbancesSet(request.id, connections, offset_s, programs)
 
     def _affects_disk(self, disturbance: Disturbance) -> bool:
         return isinstance(disturbance, DiskDisturbance) and affects_disk(disturbance, self._node, self._process)

@@ -38,7 +38,7 @@ from ha.world.real.network import shared_subnet
 from ha.world.real.resource_usage import measure_process, measure_processes
 from ha.world.real.system_info import read_system_info
 from ha.world.real.zygote.client import ZygoteClient
-from ha.world.real.zygote.protocol import ClockError
+from ha.world.real.zygote.protocol import ClockError, ShiftedClocks
 from ha.world.termination import Termination
 
 _LOG_BYTES = 4 << 20
@@ -73,6 +73,8 @@ class WallClock:
 
     def __init__(self) -> None:
         self.error: ClockError | None = None
+        self.shift_programs: Callable[[float], ShiftedClocks] | None = None
+        """Passes a new offset on to the real programs of this process."""
 
     def offset_s(self) -> float:
         error = self.error
@@ -129,12 +131,12 @@ class NodeProcesses:
         zygote: ZygoteClient,
         node: str,
         directory: Path,
-        intercept_syncs: Callable[[], None],
+        intercept: Callable[[Sequence[str]], None],
         serve_network: Callable[[int], None],
         *,
         has_namespaces: bool = False,
     ) -> None:
-        """`intercept_syncs`: lets disk faults affect the program that this process executes next.
+        """`intercept`: lets faults affect the program that this process executes next.
 
         `serve_network`: see `RealContainer`. `has_namespaces`: the run is on a network of namespaces.
         """
@@ -142,7 +144,7 @@ class NodeProcesses:
         self._zygote = zygote
         self._node = node
         self._directory = directory
-        self._intercept_syncs = intercept_syncs
+        self._intercept = intercept
 
     async def start(
         self,
@@ -180,14 +182,15 @@ class NodeProcesses:
         env: Mapping[str, str] | None = None,
         disk_faults: bool = False,
         network_admin: bool = False,
+        intercepted: Sequence[str] = (),
     ) -> NoReturn:
         """Only the standard streams stay open. `ha.world.real.lifeline` still applies, since it survives execve."""
         self._directory.mkdir(parents=True, exist_ok=True)
         os.chdir(self._directory)
         for number in (signals.SIGPIPE, signals.SIGXFSZ):  # Python ignores these, and execve keeps ignored signals
             signals.signal(number, signals.SIG_DFL)
-        if disk_faults:
-            self._intercept_syncs()
+        if disk_faults or intercepted:
+            self._intercept([*intercepted, "syncs"] if disk_faults else intercepted)
         if self._has_namespaces:
             forbid_capabilities(network_admin=network_admin)
         os.execve(argv[0], list(argv), env or {})  # noqa: S606  (no shell is the point)

@@ -15,7 +15,7 @@ from pathlib import Path
 
 TCP_NOTSENT_LOWAT = 25
 
-_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN, _PIDFD_GETFD = 424, 434, 438
 """Numbers of system calls. They are the same on x86, Arm, RISC-V, PowerPC and s390."""
 _TGKILL = {"x86_64": 234, "aarch64": 131, "riscv64": 131}.get(platform.machine())
 _AT_FDCWD, _RENAME_EXCHANGE = -100, 2
@@ -55,6 +55,12 @@ def closing_fd(descriptor: int) -> Iterator[int]:
         yield descriptor
     finally:
         os.close(descriptor)
+
+
+def borrow_fd(pid: int, descriptor: int) -> AbstractContextManager[int]:
+    """Duplicate a descriptor of another process. Needs Linux 5.6."""
+    with closing_fd(pidfd_open(pid)) as process:
+        return closing_fd(_call(_PIDFD_GETFD, process, descriptor, 0))
 
 
 def open_memory(pid: int) -> AbstractContextManager[int]:

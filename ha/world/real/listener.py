@@ -48,6 +48,10 @@ class Listener:
         """Intercept the calling thread, and the children that it starts from now on."""
         ours, theirs = socket.socketpair()
         threading.Thread(target=self._run, args=[theirs], daemon=True).start()
+        # Python's signal handler calls write(2) while its thread holds the GIL, which the answer to that call needs.
+        # So only the listener's thread receives signals.
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+        os.register_at_fork(after_in_child=lambda: signal.pthread_sigmask(signal.SIG_SETMASK, before))
         self._intercept(ours)
 
     def run_in_helper(self, title: str) -> None:
@@ -56,6 +60,7 @@ class Listener:
         parent = os.getpid()
         if (helper := os.fork()) == 0:
             try:
+                signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # a terminated program still syncs
                 die_with_parent(parent)
                 set_process_title(title)
                 opened = {int(path.name) for path in Path("/proc/self/fd").iterdir()}
@@ -76,7 +81,6 @@ class Listener:
         os.close(fd)
 
     def _run(self, channel: socket.socket) -> None:
-        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # a terminated program still syncs its files
         try:
             with channel:
                 received = socket.recv_fds(channel, 1, 1)[1]

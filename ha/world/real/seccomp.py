@@ -51,6 +51,18 @@ _TABLE: dict[str, tuple[int, int | None]] = {
     "arch_prctl": (158, None),
     "futex": (202, 98),
     "clock_nanosleep": (230, 115),
+    "timerfd_settime": (286, 86),
+    "timer_settime": (223, 110),
+    "mq_timedsend": (242, 182),
+    "mq_timedreceive": (243, 183),
+    "write": (1, 64),
+    "writev": (20, 66),
+    "pwrite64": (18, 68),
+    "pwritev": (296, 70),
+    "fallocate": (285, 47),
+    "sendfile": (40, 71),
+    "copy_file_range": (326, 285),
+    "splice": (275, 76),
 }
 """The value of ``seccomp_data.arch``, and the numbers of system calls. aarch64 lacks the older calls."""
 _COLUMN = {"x86_64": 0, "aarch64": 1}.get(platform.machine())

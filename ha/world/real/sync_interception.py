@@ -11,13 +11,17 @@ import errno
 import socket
 import tempfile
 import time
+from collections.abc import Collection
 from pathlib import Path
 
 import msgspec
 
 from ha.world.real import seccomp
+from ha.world.real.clock_shift import ClockShift
 from ha.world.real.disk import DiskFaults
 from ha.world.real.disturbances import ProcessDisturbances
+from ha.world.real.full_disk import add_writes
+from ha.world.real.host import WallClock
 from ha.world.real.listener import Listener
 from ha.world.real.power.ledger import CALLS, RENAMES, SYNCS, Ledger
 from ha.world.real.power.supply import Message, address_in, receive
@@ -26,6 +30,17 @@ from ha.world.real.zygote import protocol
 _FAILING = ("fsync", "fdatasync", "msync")
 _POLL_S = 0.01
 """How soon a delayed sync notices that the disk is fast again."""
+
+
+def add_calls(
+    listener: Listener, intercepted: Collection[str], faults: DiskFaults, clock: WallClock, disk: Path
+) -> DiskCalls | None:
+    """Add the groups of calls that `ha.spec.faults.intercepted_calls` names."""
+    if "clock" in intercepted:
+        clock.shift_programs = ClockShift(listener, clock.offset_s()).jump
+    if "writes" in intercepted:
+        add_writes(listener, faults, disk / "data")
+    return DiskCalls(listener, faults, disk) if "syncs" in intercepted else None
 
 
 def intercept_syncs(listener: Listener, zygote: socket.socket, disturbances: ProcessDisturbances) -> None:

@@ -57,7 +57,7 @@ from ha.world import (
     ProcessInfo,
     Signal,
 )
-from ha.world.disturbances import LinkDisturbance, delays_between
+from ha.world.disturbances import BitFlip, LinkDisturbance, delays_between
 from ha.world.real.address_plan import plan_addresses
 from ha.world.real.disk import RealDisk
 from ha.world.real.disturbances import Disturbances
@@ -277,10 +277,15 @@ class RealWorld:
             self._client_delays = delays_between([*self._setup.nodes, CLIENTS], latency_s)
 
     async def impose(self, disturbance: Disturbance) -> Evidence:
-        return await self._disturbances.impose(disturbance)
+        return self._made_durable(disturbance, await self._disturbances.impose(disturbance))
 
     async def lift(self, disturbance: Disturbance) -> Evidence:
-        return await self._disturbances.lift(disturbance)
+        return self._made_durable(disturbance, await self._disturbances.lift(disturbance))
+
+    def _made_durable(self, disturbance: Disturbance, evidence: Evidence) -> Evidence:
+        if isinstance(disturbance, BitFlip):  # or a power cut would undo the flip, or its repair
+            self.power.sync_disks(disturbance.node)
+        return evidence
 
     async def reset(self, links: Sequence[Link]) -> Evidence:
         return await self._disturbances.reset(links)

@@ -43,7 +43,7 @@ from ha.world.real.namespaces.fabric import Fabric
 from ha.world.real.network import LoopbackNetwork
 from ha.world.real.routes import Routes
 from ha.world.real.shared_memory import SharedMemory
-from ha.world.real.sync_interception import DiskCalls, intercept_syncs
+from ha.world.real.sync_interception import add_calls, intercept_syncs
 from ha.world.real.virtual_address import Announcements
 from ha.world.real.zygote.client import ZygoteClient
 from ha.world.real.zygote.programs import Program
@@ -162,13 +162,13 @@ def _new_host(spec: ChildSpec, log: Log, spawn: Callable[..., None]) -> tuple[Re
     disturbances.set_active(spec.active, spec.clocks)
     zygote = ZygoteClient(spec.zygote_socket, disturbances.apply)
 
-    def intercept() -> None:
+    def intercept(calls: Sequence[str]) -> None:
         listener = Listener()
-        DiskCalls(listener, disk_faults, directory)
+        add_calls(listener, calls, disk_faults, clock, directory)
         try:
             intercept_syncs(listener, spec.zygote_socket, disturbances)
         except OSError as error:
-            log("faults cannot reach the disk of this program", error=str(error))
+            log("faults cannot reach the disk or the clock of this program", error=str(error))
 
     host = RealHost(
         node=spec.node,

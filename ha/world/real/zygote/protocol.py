@@ -116,6 +116,13 @@ class SetDisturbances(msgspec.Struct, frozen=True, tag=True):
     """The number of the disturbance that this change ends. The reply contains its effects."""
 
 
+class ShiftedClocks(msgspec.Struct, frozen=True):
+    """The offset in the memory of each real program, and what has escaped the shift since the previous jump."""
+
+    offsets_s: list[float]
+    problem: str
+
+
 class DisturbancesSet(msgspec.Struct, frozen=True, tag=True):
     """Answers `SetDisturbances`, from one process.
 
@@ -126,6 +133,7 @@ class DisturbancesSet(msgspec.Struct, frozen=True, tag=True):
     id: int
     connections: dict[int, int]
     clock_offset_s: float
+    programs: ShiftedClocks | None = None
 
 
 class OpenSockets(msgspec.Struct, frozen=True, tag=True):
