@@ -63,6 +63,7 @@ RUNS: dict[str, dict[str, object]] = {
     "bring-up": {"rounds": 3},
     "checker": {"rounds": 3},
     "failover": {"rounds": 11},
+    "fault-density": {},
     "fidelity": {"rounds": 3, "recorded": "../../docs/comparisons/real/comparison.json"},
     "load-balancer": {"rounds": 3},
     "memory": {"rounds": 1},

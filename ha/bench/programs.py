@@ -11,6 +11,7 @@ from ha.spec import Benchmark
 from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
 from ha.spec.load import load_topology
+from ha.spec.problems import Problem, SpecError
 from ha.spec.release_benchmark import ReleaseBenchmark
 from ha.systems import require_runnable
 from ha.world.real.namespaces.probe import require_namespaces
@@ -28,7 +29,10 @@ def with_programs(spec: B) -> B:
     elif isinstance(spec, ReleaseBenchmark):
         from ha.bench.release import find_commit  # noqa: PLC0415  (the memory benchmark would count it)
 
-        load_topology(spec.topology, world="sim")  # an unknown name is bad input
+        topology = load_topology(spec.topology, world="real" if spec.budget_s else "sim")
+        if spec.budget_s and require_runnable(topology, spec.topology).system is None:
+            message = f"{spec.topology} is no System"
+            raise SpecError([Problem(file=spec.name, field="budget", message=message, allowed="cycles")])
         return msgspec.structs.replace(spec, revision=find_commit(spec))
     elif isinstance(spec, Fidelity):
         return _fidelity_with_programs(spec)

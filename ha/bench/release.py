@@ -6,6 +6,8 @@ is the highest sampled sum of their proportional set sizes.
 
 A search covers whole cycles of seeds, because the seeds of a cycle differ widely in cost. A case counts if it was
 healed and its verdict is not inconclusive. A failed command ends the benchmark, because it stopped early.
+
+The faults of a search in a System are counted in the events of its runs, in the same way for both versions.
 """
 
 from __future__ import annotations
@@ -13,17 +15,21 @@ from __future__ import annotations
 import os  # noqa: TID251  (the environment of the commands)
 import subprocess  # noqa: TID251  (runs git and ha, outside of every world)
 import sys
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
+from time import monotonic, thread_time  # noqa: TID251  (real time is what is measured)
+from typing import IO
 
 import msgspec
 
 from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
+from ha.experiment.judge import fault_records
 from ha.fuzz.tasks import CYCLE
 from ha.history.benchmark import FigureTable, Row
+from ha.history.jsonl import decode_events
 from ha.spec.problems import Problem, SpecError
 from ha.spec.release_benchmark import ReleaseBenchmark
 from ha.world.real.resource_usage import children_cpu_s, measure_processes
@@ -31,8 +37,10 @@ from ha.world.real.resource_usage import children_cpu_s, measure_processes
 _CHECKOUT = Path(__file__).parents[2]
 _SAMPLER = Path(__file__).with_name("sampler.py")
 _HA = ("-m", "ha.cli.main")
-_RUN, _SEARCH = "run", "search"
+_RUN, _SEARCH, _SYSTEM = "run", "search", "system"
 _MEMORY_EVERY_S = 0.2
+_SAMPLING_SHARE = 0.1
+"""Of one core. A sample of a hundred processes takes long, and they need the processors."""
 _PACKAGES = 12
 """The number of packages that the profile lists."""
 
@@ -43,6 +51,7 @@ class _Usage(msgspec.Struct, frozen=True):
     cpu_s: float
     memory_mib: float
     checked: int = 0
+    faults_per_min: float = 0.0
 
 
 class _Figures(msgspec.Struct, frozen=True):
@@ -67,7 +76,9 @@ class _Version:
     root: Path
     scratch: Path
 
-    def call(self, arguments: Sequence[str], *, program: Sequence[str] = _HA) -> tuple[_Usage, bytes]:
+    def call(
+        self, arguments: Sequence[str], *, program: Sequence[str] = _HA, poll: Callable[[], None] = lambda: None
+    ) -> tuple[_Usage, bytes]:
         """Run a command, and return its usage and output. Raises CannotMeasureError unless it passes."""
         environment = os.environ | {
             "PYTHONPATH": str(self.root),
@@ -78,7 +89,7 @@ class _Version:
         with TemporaryFile() as out, TemporaryFile() as errors:
             before_s = children_cpu_s()
             with subprocess.Popen(command, cwd=self.scratch, env=environment, stdout=out, stderr=errors) as process:  # noqa: S603
-                peak_bytes = _wait_sampling_memory(process)
+                peak_bytes = _wait_sampling_memory(process, poll)
             usage = _Usage(children_cpu_s() - before_s, peak_bytes / 2**20)
             out.seek(0)
             errors.seek(0)
@@ -97,27 +108,56 @@ class _Version:
         tally = msgspec.json.decode(output, type=_Tally)
         return msgspec.structs.replace(usage, checked=tally.healed - tally.inconclusive)
 
+    def search_system(self, system: str, first_seed: int, budget_s: float) -> _Usage:
+        """The search deletes a run that has passed, so its events are opened while it runs."""
+        pattern = "runs/*/*/events.jsonl"
+        earlier, files = set(self.scratch.glob(pattern)), dict[Path, IO[bytes]]()
+
+        def open_events() -> None:
+            with suppress(FileNotFoundError):
+                for path in set(self.scratch.glob(pattern)) - earlier - files.keys():
+                    files[path] = stack.enter_context(path.open("rb"))
+
+        with ExitStack() as stack:
+            arguments, start_s = ["fuzz", system, "--seed", str(first_seed), "--budget", f"{budget_s:g}s"], monotonic()
+            usage, _ = self.call(arguments, poll=open_events)
+            minutes = (monotonic() - start_s) / 60
+            runs = [decode_events(file.read(), str(path)).items for path, file in files.items()]
+        faults = sum(fault.attested for events in runs for fault in fault_records(events))
+        return msgspec.structs.replace(usage, faults_per_min=faults / minutes)
+
+    def measure(self, spec: ReleaseBenchmark, case: str, i: int) -> _Usage:
+        if spec.budget_s:
+            return self.search_system(spec.topology, 1000 * i, spec.budget_s)
+        seeds = spec.cycles * CYCLE
+        return self.run(spec.topology, i + 1) if case == _RUN else self.search(spec.topology, i * seeds, seeds)
+
     def profile(self, topology: str, seed: int) -> dict[str, float]:
         file = self.scratch / "profile.json"
         self.run(topology, seed, program=[str(_SAMPLER), str(file)])
         return msgspec.json.decode(file.read_bytes(), type=dict[str, float])
 
-    def compile(self, topology: str) -> None:
+    def compile(self, spec: ReleaseBenchmark) -> None:
         """Compile all of ha, and what its commands import."""
         self.call([str(self.root / "ha")], program=["-m", "compileall", "-q"])
-        self.run(topology, 0)
-        self.search(topology, 0, 1)
+        if spec.budget_s:
+            self.call([], program=["-c", "import ha.cli.fuzz, ha.custom.system, ha.custom.clients.server"])
+        else:
+            self.run(spec.topology, 0)
+            self.search(spec.topology, 0, 1)
 
 
-def _wait_sampling_memory(process: subprocess.Popen[bytes]) -> int:
+def _wait_sampling_memory(process: subprocess.Popen[bytes], poll: Callable[[], None]) -> int:
     """Wait for a process. Return the most bytes that it used together with its descendants."""
     peak_bytes = 0
     try:
         while process.poll() is None:
+            poll()
+            start_s = thread_time()
             for usage in measure_processes([process.pid]).values():
                 peak_bytes = max(peak_bytes, usage.memory_bytes)
             with suppress(subprocess.TimeoutExpired):
-                process.wait(_MEMORY_EVERY_S)
+                process.wait(max(_MEMORY_EVERY_S, (thread_time() - start_s) / _SAMPLING_SHARE))
     finally:
         process.kill()
     return peak_bytes
@@ -153,17 +193,14 @@ def _export(spec: ReleaseBenchmark, scratch: Path) -> Path:
 
 def _run(spec: ReleaseBenchmark, session: Session[_Figures]) -> None:
     with TemporaryDirectory(prefix="ha-release-") as directory:
-        scratch, seeds = Path(directory), spec.cycles * CYCLE
+        scratch = Path(directory)
         ours = _Version("this version", _CHECKOUT, scratch)
         reference = _Version(spec.revision, _export(spec, scratch), scratch)
         for version in (ours, reference):
             session.listener.note(f"compiling {version.name}")
-            version.compile(spec.topology)
+            version.compile(spec)
         for i, case in session.pending():
-            used = {
-                one: one.run(spec.topology, i + 1) if case == _RUN else one.search(spec.topology, i * seeds, seeds)
-                for one in rotated([ours, reference], i)
-            }
+            used = {one: one.measure(spec, case, i) for one in rotated([ours, reference], i)}
             profile = ours.profile(spec.topology, i + 1) if (i, case) == (0, _RUN) else {}
             session.record(i, case, _Figures(used[ours], used[reference], profile))
             for version, usage in used.items():
@@ -189,6 +226,10 @@ def _summarize(spec: ReleaseBenchmark, session: Session[_Figures]) -> Measured:
         if case == _RUN:
             ours, reference = ([one.cpu_s for one in side] for side in sides)
             rows.append(row("run: processor time", "s", ours, reference, ratio_at_most=spec.run_ratio_at_most))
+        elif case == _SYSTEM:
+            ours, reference = ([one.faults_per_min for one in side] for side in sides)
+            target = spec.search_ratio_at_least
+            rows.append(row("system: attested faults", "/ min", ours, reference, ratio_at_least=target))
         else:
             ours, reference = ([60 * one.checked / one.cpu_s for one in side] for side in sides)
             target = spec.search_ratio_at_least
@@ -202,7 +243,7 @@ def _summarize(spec: ReleaseBenchmark, session: Session[_Figures]) -> Measured:
 MEASURE = Measure(
     reference="another revision of ha",
     figures=_Figures,
-    cases=lambda _spec: [_RUN, _SEARCH],
+    cases=lambda spec: [_SYSTEM] if spec.budget_s else [_RUN, _SEARCH],
     run=_run,
     summarize=_summarize,
 )

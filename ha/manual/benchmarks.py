@@ -48,6 +48,10 @@ METHODS = {
     "set size of all processes, sampled five times a second. The benchmark needs a git clone with its history. "
     "The profile of a run is flat: each request passes the load balancer, an API server and three members as bytes, "
     "and the observers poll every 25 ms.",
+    "fault-density": "Both versions run `ha fuzz etcd --budget 120s` in turn, on the real etcd, and must pass. A fault "
+    "counts if the events of its run attest it. The time is that of the whole command. Our faults are shorter, and "
+    "our clusters run side by side, so the ratio grows with the cores. Memory is the sampled peak of the proportional "
+    "set size of all processes. The benchmark needs a git clone with its history.",
     "mutants": "Each search runs `ha fuzz` on one core with one planted bug. "
     "[The search](../contributing/search.md#what-it-finds) "
     "was tuned on these bugs.",

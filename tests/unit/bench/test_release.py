@@ -11,6 +11,8 @@ from msgspec.structs import replace
 from ha.bench import CannotMeasureError, release
 from ha.bench.programs import with_programs
 from ha.bench.runner import bench
+from ha.history import FaultEvent
+from ha.history.jsonl import encode_line
 from ha.spec.load import load_benchmark
 from ha.spec.problems import SpecError
 from tests.unit.compare.test_measure import Listener
@@ -72,6 +74,22 @@ def test_both_versions_are_measured_with_their_forks(checkout: Path, tmp_path: P
     assert result.tables[0].rows[0][0] == "ha.cli"
     status = subprocess.run(["git", "status", "--short"], cwd=checkout, check=True, capture_output=True, text=True)
     assert status.stdout == " M ha/cli/main.py\n"
+
+
+def test_only_attested_faults_count_even_if_their_run_is_deleted(tmp_path: Path, monkeypatch) -> None:
+    def call(_self, _arguments, *, poll):
+        events = tmp_path / "runs/fuzz/1/events.jsonl"
+        events.parent.mkdir(parents=True)
+        events.touch()
+        poll()
+        fields = {"at_s": 0, "action": "inject", "fault": "reset", "target": "a", "nodes": ["a"], "evidence": {}}
+        events.write_bytes(b"".join(encode_line(FaultEvent(index=i, attested=i > 0, **fields)) for i in range(3)))
+        events.unlink()
+        return release._Usage(0, 0), b""
+
+    monkeypatch.setattr(release._Version, "call", call)
+    monkeypatch.setattr(release, "monotonic", iter([0, 30]).__next__)
+    assert release._Version("ours", tmp_path, tmp_path).search_system("etcd", 0, 20).faults_per_min == 4
 
 
 @pytest.mark.usefixtures("checkout")
