@@ -64,6 +64,7 @@ def fuzz(arguments: argparse.Namespace) -> int:
         first_seed=CYCLE * randbelow(2**28) if arguments.seed is None else arguments.seed,
         seeds=arguments.seeds,
         budget_s=_BUDGET_S if arguments.budget is None and arguments.seeds is None else arguments.budget,
+        shrink_s=Limits().shrink_s if arguments.shrink is None else arguments.shrink,
         keep_going=arguments.keep_going,
     )
     _check_writable(repro_file(arguments.out, limits.first_seed))

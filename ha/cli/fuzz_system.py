@@ -1,30 +1,41 @@
-"""``ha fuzz`` of a System: random schedules in the real world, one run at a time."""
+"""``ha fuzz`` of a System: its options, its workers and its output. `ha.cli.fuzz_runner` runs the cases."""
 
 from __future__ import annotations
 
 import argparse
-import sys
 import textwrap
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from time import monotonic  # noqa: TID251  (the budget is real time)
+from typing import cast
 
 import msgspec
+import trio
+from rich.text import Text
 
 from ha.chaos.injector import describe
+from ha.cli.console import progress_console
+from ha.cli.fuzz_case import Reply, Task, run_case, run_case_here
+from ha.cli.fuzz_runner import Runner
+from ha.cli.interrupts import InterruptedByUserError, run_interruptible
 from ha.cli.json_output import show_json
-from ha.cli.run_once import run_once
-from ha.cli.run_options import RunOptions
+from ha.compare import remote
+from ha.concurrency import background
 from ha.control import errors
 from ha.control.errors import CommandError
-from ha.control.messages import show_notes
+from ha.control.messages import show_message, show_notes
 from ha.control.repeat import command
 from ha.control.run_directory import create_run_directory, repro_file
+from ha.experiment.failures import first_error
+from ha.fuzz.capacity import Capacity
+from ha.fuzz.dask import Cluster, ClusterError, cluster
 from ha.fuzz.search import Limits
-from ha.fuzz.system_search import Outcome, SystemFailure, SystemSearch
-from ha.history.result import Result
+from ha.fuzz.system_outcome import Outcome
+from ha.fuzz.system_search import SystemFailure, SystemSearch
+from ha.fuzz.workers import WorkerLostError, Workers, processes
 from ha.report.directory import REPORT
+from ha.report.progress import Display
 from ha.report.text import plural
 from ha.spec import Scenario
 from ha.spec.document import Document
@@ -33,130 +44,168 @@ from ha.spec.problems import Problem, SpecError
 from ha.spec.rules import advice
 from ha.spec.write import dump
 from ha.systems import require_runnable
-from ha.world.real import seccomp
-from ha.world.real.folders import remove_tree
+from ha.world.real.machine_load import available, busy_shares
+from ha.world.real.requirements import fault_refusals
 
 BUDGET_S = 300.0
-_NOTED_MAX = 5
-"""How many runs that passed with a note keep their directory."""
-_SIMULATION_OPTIONS = ("jobs", "cluster", "mutant", "engine", "behaviour", "repairs")
+_SIMULATION_OPTIONS = ("mutant", "engine", "behaviour", "repairs")
+_STOP_S = 10.0
+"""How long a run that is no longer needed may take to stop its cluster. Then its processes are killed."""
+_REDRAW_S, _LINE_S = 1.0, 30.0
+_FAULTS_SHOWN = 4
+_wrapped = partial(textwrap.fill, width=80, break_long_words=False, break_on_hyphens=False)
 
 
-class _Runs:
-    """Runs scenarios as ``ha run`` does, each in a numbered directory, and writes the files that repeat failures."""
+class _Findings(Display):
+    """Shows the progress and each new failure, and writes the files that repeat failures."""
 
-    def __init__(self, directory: Path, out: Path | None) -> None:
-        self._directory, self._out = directory, out
-        self._count = 0
+    def __init__(self, runner: Runner, out: Path | None) -> None:
+        self._runner, self._out = runner, out
         self.repros: dict[int, Path] = {}
-        """By seed."""
-        self.inconclusive: Outcome | None = None
-        """The last such run."""
-        self.noted: list[Outcome] = []
-        """The runs that passed with a note, such as an unplanned exit."""
+        self.found_s: dict[int, float] = {}
+        """Both by seed."""
+        super().__init__(progress_console(), monotonic, is_transient=True)
 
-    def run(self, scenario: Scenario, purpose: str) -> Outcome:
-        """Raises CommandError if a program does not start, and after Ctrl-C."""
-        assert scenario.seed is not None
-        self._count += 1
-        print(f"ha: run {self._count} ({purpose}, seed {scenario.seed}): {_schedule(scenario)}", file=sys.stderr)
-        directory = self._directory / str(self._count)
-        file = directory / "inputs" / "scenario.yaml"  # the report repeats this run, not the final schedule
-        draft = self._directory / file.name
-        draft.write_text(dump(scenario), encoding="utf-8")
-        try:
-            done = run_once(scenario, [draft], scenario.seed, RunOptions(file=str(file)), directory)
-            outcome = _outcome_of(done.result, directory, {note for one in self.noted for note in one.notes})
-        except CommandError as error:
-            if error.code != errors.INCONCLUSIVE:
-                raise
-            outcome = Outcome(verdict="inconclusive", reason=str(error), directory=str(directory))
-        finally:
-            draft.unlink()
-        print(f"ha: {outcome.verdict}" + ("" if outcome.verdict == "pass" else f": {outcome.reason}"), file=sys.stderr)
-        show_notes(*outcome.notes)
-        if outcome.verdict == "pass" and outcome.notes:
-            self.noted.append(outcome)
-            if self.noted[_NOTED_MAX:]:
-                remove_tree(directory)
-        elif outcome.verdict == "pass":
-            remove_tree(directory)
-        elif outcome.verdict == "inconclusive":
-            if self.inconclusive is not None:
-                remove_tree(Path(self.inconclusive.directory))
-            self.inconclusive = outcome
-        return outcome
+    async def run(self) -> None:
+        while True:
+            await trio.sleep(_REDRAW_S if self._live else _LINE_S)
+            self._line(self._status())
+            if self._live:
+                self._live.refresh()
+
+    def _render(self) -> Text:
+        return Text(f"{self.elapsed_s:6.0f} s  {self._status()}")
+
+    def _status(self) -> str:
+        search, purposes = self._runner.search, [run.case.purpose for run in self._runner.running]
+        clusters = plural(len(purposes), "cluster")
+        if search.failures and "search" not in purposes:
+            faults = plural(len(search.failures[0].scenario.experiment.faults), "fault")
+            return f"{'shrinking' if 'shrink' in purposes else 'repeating'} {faults} on {clusters}"
+        return f"searching on {clusters}: {plural(search.verdicts.total(), 'schedule')}, {_covered(search)}"
 
     def save(self, failure: SystemFailure) -> None:
-        new = repro_file(self._out, failure.seed, is_first=not self.repros)
-        path = self.repros.setdefault(failure.seed, new.absolute())
-        found = f"Found by ha fuzz, seed {failure.seed}: {failure.outcome.reason}"
-        comment = [*textwrap.wrap(found, 110), _rate(failure), f"Repeat: {command(['run', str(path)])}"]
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(dump(failure.scenario, comment="\n".join(comment)), encoding="utf-8")
-
-
-def _outcome_of(result: Result, directory: Path, usual: Collection[str] = ()) -> Outcome:
-    """Return what a run means for the search. Some faults may miss, but if all do, the schedule was not tested.
-
-    `usual`: notes of earlier runs, which are not repeated.
-    """
-    verdict, reason = result.verdict, result.reason
-    if verdict == "pass" and result.faults and not any(fault.attested for fault in result.faults):
-        verdict, reason = "inconclusive", "No fault is attested."
-    notes = [note for note in result.notes if note not in usual]
-    return Outcome(verdict=verdict, kinds=result.convicted_by, reason=reason, directory=str(directory), notes=notes)
+        news = f"seed {failure.seed} fails ({failure.kind})"
+        if failure.is_first_of_kind:
+            new = repro_file(self._out, failure.seed, is_first=not self.repros)
+            path = self.repros.setdefault(failure.seed, new.absolute())
+            found = f"Found by ha fuzz, seed {failure.seed}: {failure.outcome.reason}"
+            comment = [*textwrap.wrap(found, 110), _rate(failure), f"Repeat: {command(['run', str(path)])}"]
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(dump(failure.scenario, comment="\n".join(comment)), encoding="utf-8")
+            news += f": {failure.outcome.reason} Saved as {new}."
+            if shrink_s := self._runner.search.limits.shrink_s:
+                news += f" Shrinking for {shrink_s:g} s (--shrink); Ctrl-C keeps the file."
+        if failure.seed not in self.found_s:
+            self.found_s[failure.seed] = round(self.elapsed_s, 1)
+            self._console.print(Text(_field(f"{self.elapsed_s:6.1f} s", news)), soft_wrap=True)
 
 
 def fuzz_system(arguments: argparse.Namespace, limits: Limits, _document: Document | None = None) -> int:
     _refuse_options(arguments)
     base = load_scenario(arguments.topology).scenario
-    require_runnable(base.topology, arguments.topology)
-    if (refusal := seccomp.probe()) is not None:
-        show_notes(f"slow-disk has no effect on this machine: {refusal}")
+    if not arguments.cluster:  # else each worker checks its machine
+        require_runnable(base.topology, arguments.topology)
     show_notes(*advice(base))
     budget_s = BUDGET_S if arguments.budget is None and arguments.seeds is None else arguments.budget
-    limits = msgspec.structs.replace(limits, budget_s=budget_s, shrink_s=budget_s or float("inf"))
+    limits = msgspec.structs.replace(limits, budget_s=budget_s)
+    search = SystemSearch(base, limits, monotonic, unavailable=fault_refusals())
     directory = create_run_directory(None, f"fuzz-{base.topology.name}-{limits.first_seed}")
-    runs = _Runs(directory, arguments.out)
-    search = SystemSearch(base, limits, runs.run, runs.save, monotonic)
-    is_interrupted = False
-    try:
-        search.search()
-    except (KeyboardInterrupt, CommandError) as error:
-        is_interrupted = not isinstance(error, CommandError) or error.code == errors.INTERRUPTED
-        if not is_interrupted and not search.failures:
-            raise
-        print(f"ha: {str(error) or 'interrupted'}", file=sys.stderr)
-    if not any(directory.iterdir()):
-        directory.rmdir()
+    runner = Runner(search, Capacity(*available(), arguments.jobs), directory, busy_shares().__next__)
+    findings = _Findings(runner, arguments.out)
+    is_interrupted = not _complete(runner, findings, arguments.cluster)
+    if file := runner.capacity.outside_file:
+        show_notes(f"clusters ran one at a time, because a program writes {file}, outside {{data}}")
     if arguments.json:
-        show_json({**_found(search, runs), "interrupted": is_interrupted})
+        show_json({**_found(runner, findings), "interrupted": is_interrupted})
     else:
-        print(*_summary(search, runs), sep="\n")
+        print(*_summary(runner, findings), sep="\n")
     if is_interrupted:
         return errors.INTERRUPTED
     if search.failures:
         return errors.FAILED
-    return errors.OK if search.verdicts["pass"] > search.verdicts["inconclusive"] else errors.INCONCLUSIVE
+    return errors.INCONCLUSIVE if _inconclusive_reason(runner) else errors.OK
+
+
+def _complete(runner: Runner, findings: _Findings, address: str | None) -> bool:
+    """Return False after Ctrl-C. An error after a finding is only shown, so that the finding is still reported."""
+    try:
+        with findings:
+            run_interruptible(partial(_search, runner, findings, address))
+    except InterruptedByUserError:
+        return False
+    except Exception as group:  # noqa: BLE001  (raised or shown)
+        error = first_error(group)
+        if isinstance(error, ClusterError | remote.NoWorkersError):
+            error = CommandError(
+                str(error), errors.BAD_INPUT if isinstance(error, ClusterError) else errors.INCONCLUSIVE
+            )
+        if not runner.search.failures:
+            raise error from error.__cause__
+        show_message("error", str(error))
+    finally:
+        if not any(runner.directory.iterdir()):
+            runner.directory.rmdir()
+    return True
+
+
+async def _search(runner: Runner, findings: _Findings, address: str | None) -> None:
+    opened = cluster(address) if address else processes(runner.capacity.jobs, grace_s=_STOP_S)
+    async with opened as workers, background(findings.run) as nursery:
+        if address and isinstance(workers, Cluster):
+            runner.capacity = Capacity(workers.count, 0, requested=workers.count)
+            runner.busy_share = lambda: 1.0  # unknown, so assume the worst
+            nursery.start_soon(remote.watch_workers, workers, address)
+        await runner.run(partial(_perform, workers), findings.save)
+
+
+async def _perform(workers: Workers, task: Task) -> Reply | None:
+    try:
+        if isinstance(workers, Cluster):
+            reply = await remote.attempt(workers, remote.Job(task.scenario.name, run_case, (task,), task.destination))
+        else:
+            reply = await workers.call(run_case_here, task)
+        if isinstance(reply, Exception):
+            raise reply
+    except WorkerLostError as error:
+        return Reply(outcome=Outcome(verdict="inconclusive", reason=str(error), directory=str(task.destination)))
+    return cast("Reply | None", reply)
 
 
 def _refuse_options(arguments: argparse.Namespace) -> None:
-    problem = partial(
-        Problem, file=arguments.topology, allowed="--budget, --seeds, --seed, --keep-going, --out, --json"
-    )
-    reason = "but a System is searched in the real world, one run at a time"
-    given = {name: value for name in _SIMULATION_OPTIONS if (value := getattr(arguments, name)) not in (None, 1)}
-    if given:
+    allowed = "--budget, --seeds, --seed, --shrink, --keep-going, --jobs, --cluster, --out, --json"
+    problem = partial(Problem, file=arguments.topology, allowed=allowed)
+    reason = "but a System is searched in the real world"
+    if given := {name: value for name in _SIMULATION_OPTIONS if (value := getattr(arguments, name)) is not None}:
         raise SpecError(problem(field=f"--{name}", message=f"found {one}, {reason}") for name, one in given.items())
 
 
+def _inconclusive_reason(runner: Runner) -> str | None:
+    """Return why a search without a failure is no pass."""
+    verdicts = runner.search.verdicts
+    if runner.unconfirmed:
+        return "a run failed next to other clusters, and has not failed alone"
+    if not _attested(runner.search):
+        return "no fault is attested"
+    return None if verdicts["pass"] > verdicts["inconclusive"] else "too few runs passed"
+
+
+def _attested(search: SystemSearch) -> int:
+    return sum(sum(targets.values()) for targets in search.coverage().faults.values())
+
+
+def _covered(search: SystemSearch) -> str:
+    return f"{plural(_attested(search), 'fault')}, {plural(search.coverage().failovers, 'failover')}"
+
+
+def _field(name: str, text: str) -> str:
+    return _wrapped(text, initial_indent=f"{name:9} ", subsequent_indent=" " * 10)
+
+
 def _schedule(scenario: Scenario) -> str:
-    faults = [
-        f"{fault.fault} {describe(fault)} at {fault.at_s:g}s" + (f" for {fault.for_s:g}s" if fault.for_s else "")
-        for fault in scenario.experiment.faults
-    ]
-    return "; ".join(faults) or "no fault"
+    faults = [f"{fault.fault} {describe(fault)}" for fault in scenario.experiment.faults]
+    more = f"; and {len(faults) - _FAULTS_SHOWN} more" if faults[_FAULTS_SHOWN:] else ""
+    return "; ".join(faults[:_FAULTS_SHOWN]) + more or "no fault"
 
 
 def _rate(failure: SystemFailure) -> str:
@@ -167,30 +216,50 @@ def _rate(failure: SystemFailure) -> str:
     return f"{rate} ({unclear} inconclusive)." if unclear else f"{rate}."
 
 
-def _summary(search: SystemSearch, runs: _Runs) -> Iterator[str]:
-    verdicts = search.verdicts
-    yield (
+def _summary(runner: Runner, findings: _Findings) -> Iterator[str]:
+    search, verdicts = runner.search, runner.search.verdicts
+    yield _wrapped(
         f"{search.base.topology.name}: {plural(verdicts.total(), 'schedule')} from seed {search.limits.first_seed}: "
         f"{verdicts['pass']} passed, {verdicts['fail']} failed, {verdicts['inconclusive']} inconclusive."
     )
-    if not search.failures and runs.inconclusive is not None:
-        yield f"The last inconclusive run is in {runs.inconclusive.directory}: {runs.inconclusive.reason}"
-    for i, outcome in enumerate(runs.noted):
-        where = f" (in {outcome.directory})" if i < _NOTED_MAX else ""
-        yield f"A run passed with a note{where}: {' '.join(outcome.notes)}"
+    yield f"Covered {_covered(search)} in {findings.elapsed_s:.0f} s on up to {plural(runner.clusters_max, 'cluster')}."
+    if not search.failures:
+        yield from _without_failure(runner)
     for failure in search.failures:
-        yield f"\nSeed {failure.seed} fails ({failure.kind}): {failure.outcome.reason}"
-        yield f"  faults: {_schedule(failure.scenario)}"
-        if failure.seed in runs.repros:
+        when = f"found after {findings.found_s[failure.seed]:.0f} s"
+        yield "\n" + _wrapped(f"Seed {failure.seed} fails ({failure.kind}), {when}: {failure.outcome.reason}")
+        yield _field("  faults:", _schedule(failure.scenario))
+        if failure.seed in findings.repros:
             drawn, left = plural(failure.drawn_faults, "fault"), len(failure.scenario.experiment.faults)
-            yield f"  shrunk: from {drawn} to {left}, in {plural(failure.tried, 'run')}"
+            runs = f"{plural(failure.tried, 'run')} (--shrink {search.limits.shrink_s:g}s)"
+            yield f"  shrunk: from {drawn} to {left}, in {runs}"
             yield f"  rate:   {_rate(failure)}"
-            yield f"  repeat: {command(['run', str(runs.repros[failure.seed])])}"
+            yield f"  repeat: {command(['run', str(findings.repros[failure.seed])])}"
         yield f"  report: {Path(failure.outcome.directory) / REPORT}"
 
 
-def _found(search: SystemSearch, runs: _Runs) -> dict[str, object]:
+def _without_failure(runner: Runner) -> Iterator[str]:
+    coverage = runner.search.coverage()
+    if coverage.faults:
+        counts = sorted(((sum(targets.values()), kind) for kind, targets in coverage.faults.items()), reverse=True)
+        missed = f"; {coverage.missed} more are not attested" if coverage.missed else ""
+        yield _field("  faults:", ", ".join(f"{n} {kind}" for n, kind in counts) + missed)
+    for why, what in coverage.untried.items():
+        yield _wrapped(f"Not tried ({why}): {', '.join(what)}.", subsequent_indent="  ")
+    if noted := runner.noted:
+        others = f" {len(noted) - 1} more passed with a note; see --json." if noted[1:] else ""
+        yield _wrapped(f"A run passed with a note (in {noted[0].directory}): {' '.join(noted[0].notes)}{others}")
+    if (last := runner.inconclusive) is not None:
+        yield _wrapped(f"The last inconclusive run is in {last.directory}: {last.reason}")
+    for outcome in runner.unconfirmed.values():
+        yield _wrapped(f"An unconfirmed failure is in {outcome.directory}: {outcome.reason}")
+    reason = _inconclusive_reason(runner)
+    yield f"Inconclusive: {reason}." if reason else "No failure was found."
+
+
+def _found(runner: Runner, findings: _Findings) -> dict[str, object]:
     """Return the output of ``--json``."""
+    search = runner.search
     failures = [
         {
             "seed": failure.seed,
@@ -198,10 +267,11 @@ def _found(search: SystemSearch, runs: _Runs) -> dict[str, object]:
             "kinds": failure.outcome.kinds,
             "reason": failure.outcome.reason,
             "faults": len(failure.scenario.experiment.faults),
+            "found_s": findings.found_s[failure.seed],
             "tried": failure.tried,
             "runs": len(failure.repeats),
             "failed": failure.failed,
-            "repro": str(runs.repros[failure.seed]) if failure.seed in runs.repros else None,
+            "repro": str(findings.repros[failure.seed]) if failure.seed in findings.repros else None,
             "report": str(Path(failure.outcome.directory) / REPORT),
         }
         for failure in search.failures
@@ -213,5 +283,10 @@ def _found(search: SystemSearch, runs: _Runs) -> dict[str, object]:
         "passed": search.verdicts["pass"],
         "inconclusive": search.verdicts["inconclusive"],
         "failures": failures,
-        "notes": [note for outcome in runs.noted for note in outcome.notes],
+        "notes": runner.notes,
+        "unconfirmed": [{"reason": one.reason, "directory": one.directory} for one in runner.unconfirmed.values()],
+        "wall_s": round(findings.elapsed_s, 1),
+        "jobs": runner.clusters_max,
+        "struck": _attested(search),
+        "coverage": search.coverage(),
     }

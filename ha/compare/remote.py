@@ -19,6 +19,7 @@ import msgspec
 import trio
 
 from ha.concurrency import background
+from ha.experiment.failures import first_error
 from ha.fuzz.dask import Cluster, ClusterError, cluster
 from ha.fuzz.workers import WorkerLostError
 from ha.history.result import Run
@@ -65,24 +66,18 @@ async def distribute(
     async def work(workers: Cluster) -> None:
         for i, job in pending:
             started(i)
-            finished(i, await _attempt(workers, job))
-
-    async def watch(workers: Cluster) -> None:
-        await workers.wait_without_workers()
-        raise NoWorkersError(f"the Dask cluster at {address} has lost all its workers")
+            finished(i, await attempt(workers, job))
 
     try:
         async with (
             cluster(address, is_exclusive=any(job.is_real for job in jobs)) as workers,
-            background(partial(watch, workers)),
+            background(partial(watch_workers, workers, address)),
             trio.open_nursery() as nursery,
         ):
             for _ in range(workers.count):
                 nursery.start_soon(work, workers)
     except ExceptionGroup as group:  # several workers may report the same problem
-        first: Exception = group
-        while isinstance(first, ExceptionGroup):
-            first = first.exceptions[0]
+        first = first_error(group)
         raise first from first.__cause__
 
 
@@ -91,11 +86,17 @@ def relocated(run: Run, directory: Path) -> Run:
     return msgspec.structs.replace(run, result=msgspec.structs.replace(run.result, run_dir=str(directory)))
 
 
-async def _attempt(workers: Cluster, job: Job, attempts: int = _ATTEMPTS) -> object:
+async def watch_workers(workers: Cluster, address: str) -> None:
+    await workers.wait_without_workers()
+    raise NoWorkersError(f"the Dask cluster at {address} has lost all its workers")
+
+
+async def attempt(workers: Cluster, job: Job, attempts: int = _ATTEMPTS) -> object:
+    """Return the result of a job, or a WorkerLostError. Raises ClusterError."""
     try:
         reply = await workers.call(_perform, job)
     except WorkerLostError as error:
-        return await _attempt(workers, job, attempts - 1) if attempts > 1 else error
+        return await attempt(workers, job, attempts - 1) if attempts > 1 else error
     if job.directory is not None:
         for name, content in reply.files:
             (job.directory / name).parent.mkdir(parents=True, exist_ok=True)

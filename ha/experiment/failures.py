@@ -15,6 +15,10 @@ def innermost(error: BaseException) -> BaseException:
     return error
 
 
+def first_error(error: Exception) -> Exception:
+    return first_error(error.exceptions[0]) if isinstance(error, ExceptionGroup) else error
+
+
 @contextmanager
 def unwrapped_errors() -> Iterator[None]:
     """Raise `innermost` of an exception group."""

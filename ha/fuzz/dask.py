@@ -120,6 +120,14 @@ def _version() -> str:
     return ha.__version__
 
 
+def _is_cancelled() -> bool:
+    """Report whether the client has cancelled the task of this thread, or is gone. Dask stops no thread."""
+    from distributed import get_worker  # noqa: PLC0415  (optional)
+
+    worker = get_worker()
+    return worker.state.tasks[worker.get_current_task()].state == "cancelled"
+
+
 def _call_child(function: Callable[..., T], arguments: tuple[object, ...], *, is_exclusive: bool) -> T:
     """Call a function in the child process of this thread. Raises ChildProcessError."""
     if not hasattr(_thread, "child"):
@@ -130,6 +138,10 @@ def _call_child(function: Callable[..., T], arguments: tuple[object, ...], *, is
     try:
         with _exclusive if is_exclusive else nullcontext():
             _thread.connection.send((function, arguments))
+            while not _thread.connection.poll(_POLL_S):
+                if _is_cancelled():
+                    _thread.connection.send(None)  # see `wait_recalled`
+                    break
             answer: T = _thread.connection.recv()
     except (EOFError, OSError) as error:
         raise ChildProcessError(f"its child exited with code {vars(_thread).pop('child').wait()}") from error

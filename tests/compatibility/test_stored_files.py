@@ -5,11 +5,12 @@ import json
 import os
 import shutil
 from pathlib import Path
-from types import SimpleNamespace
 
 import msgspec
 import pytest
+from ha.fuzz.system_outcome import outcome_of
 
+from ha.cli.fuzz_case import Reply
 from ha.cli.main import main
 from ha.control import errors
 from ha.control.custom import SystemReport
@@ -123,15 +124,15 @@ def test_the_status_of_a_system_keeps_its_fields() -> None:
 
 
 def test_the_search_of_a_system_keeps_its_fields(tmp_path, monkeypatch, capsys) -> None:
-    def run_once(*arguments):
-        return SimpleNamespace(
-            result=directory.load(shutil.copytree(THIRD / "failed-system-run", arguments[-1])).result
-        )
+    async def perform(_workers, task):
+        run = directory.load(THIRD / "failed-system-run")
+        return Reply(outcome=outcome_of(task.scenario, run, [], str(task.destination)))
 
     def types(fields: dict) -> set:
         return {(name, type(value)) for name, value in fields.items()}
 
-    monkeypatch.setattr("ha.cli.fuzz_system.run_once", run_once)
+    monkeypatch.setattr("ha.cli.fuzz_system._perform", perform)
+    monkeypatch.setattr("ha.cli.fuzz_runner._TICK_S", 0)
     monkeypatch.setattr("ha.cli.fuzz_system.require_runnable", lambda topology, _: topology)
     monkeypatch.chdir(tmp_path)
     assert main(["fuzz", str(THIRD / "systems/forgetful.yaml"), "--seed", "1", "--seeds", "1", "--json"]) == 1

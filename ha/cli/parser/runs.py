@@ -123,9 +123,20 @@ def add_fuzz(commands: Commands) -> None:
     )
     parser.add_argument("--seeds", type=positive, metavar="N", help="number of seeds (default: no limit)")
     parser.add_argument("--seed", type=seed, metavar="FIRST", help="the first seed (default: a new one)")
+    parser.add_argument(
+        "--shrink",
+        type=lambda text: 0.0 if text in ("0", "0s") else duration(text),
+        metavar="60s",
+        help="time to shrink a failure; 0: report it as it was found (default: 60s)",
+    )
     parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
     workers = parser.add_mutually_exclusive_group()
-    workers.add_argument("--jobs", type=positive, metavar="N", help="processes (default: one per core)")
+    workers.add_argument(
+        "--jobs",
+        type=positive,
+        metavar="N",
+        help="processes (default: one per core), or clusters of a System (default: as many as the machine carries)",
+    )
     workers.add_argument("--cluster", metavar="ADDRESS", help="distribute the seeds with this Dask scheduler")
     parser.add_argument("--mutant", type=_mutant, metavar="NAME", help="plant a known bug, to test the checkers")
     parser.add_argument(

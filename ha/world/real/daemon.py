@@ -98,6 +98,14 @@ async def stop(pid: int, started: str, *, grace_s: float) -> bool:
     return False
 
 
+def leave_terminal() -> None:
+    """Receive no Ctrl-C, and unblock all signals: programs inherit the mask, and a fault must be able to stop them."""
+    if os.getpgrp() != os.getpid():
+        os.setsid()
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # discards one that is pending
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+
+
 def exit_now(code: int) -> NoReturn:
     """Exit at once, without cleanup. The kernel kills all processes of a world that this process opened."""
     os._exit(code)

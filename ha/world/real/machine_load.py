@@ -9,7 +9,9 @@ from __future__ import annotations
 import os
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+from itertools import count, pairwise
 from pathlib import Path
 from typing import NoReturn
 
@@ -76,7 +78,41 @@ def measure_syncs_ms(directory: Path) -> list[float]:
     return durations_ms
 
 
-def _busy_s() -> float:
-    """Processor time of all processes since the machine booted: the first line of /proc/stat, without idle time."""
-    user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, Path("/proc/stat").read_text().split()[1:9])
-    return (user + nice + system + irq + softirq + steal) / os.sysconf("SC_CLK_TCK")
+def _busy_s(processors: Collection[str] = ("cpu",)) -> float:
+    """Processor time of all processes since the machine booted: these lines of /proc/stat, without idle time."""
+    ticks = 0
+    for name, *fields in map(str.split, Path("/proc/stat").read_text().splitlines()):
+        if name in processors:
+            user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, fields[:8])
+            ticks += user + nice + system + irq + softirq + steal
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def busy_shares() -> Iterator[float]:
+    """Yield how busy the processors of this process were since the previous value, from 0 to 1."""
+    processors = [f"cpu{number}" for number in os.sched_getaffinity(0)]
+    readings = ((_busy_s(processors), time.monotonic()) for _ in count())
+    for (busy_before_s, before_s), (busy_s, now_s) in pairwise(readings):
+        yield min(1.0, (busy_s - busy_before_s) / (now_s - before_s) / len(processors))
+
+
+def available(root: Path = Path("/")) -> tuple[float, int]:
+    """Return the cores and the free bytes of memory that this process may use, within its cgroups (v1 or v2)."""
+    cores = float(len(os.sched_getaffinity(0)))
+    free_bytes = 1024 * int((root / "proc/meminfo").read_text().partition("MemAvailable:")[2].split()[0])
+    for line in _words(root / "proc/self", "cgroup", separator="\n"):
+        _, controllers, own = line.split(":", 2)
+        for group in (Path(f".{own}"), *Path(f".{own}").parents):
+            words = partial(_words, root / "sys/fs/cgroup" / controllers / group)
+            if (quota := words("cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us")) and quota[0].isdecimal():
+                cores = min(cores, int(quota[0]) / int(quota[1]))
+            if (limit := words("memory.max", "memory.limit_in_bytes")) and limit[0].isdecimal():
+                used = [int(size) for name, size in pairwise(words("memory.stat")) if name in ("anon", "total_rss")]
+                free_bytes = min(free_bytes, int(limit[0]) - sum(used))
+    return cores, free_bytes
+
+
+def _words(folder: Path, *names: str, separator: str | None = None) -> list[str]:
+    """Return the words in those of the files that can be read."""
+    texts = [(folder / name).read_text() for name in names if os.access(folder / name, os.R_OK)]
+    return [word for text in texts for word in text.split(separator) if word]

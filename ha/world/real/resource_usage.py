@@ -9,14 +9,19 @@ import time
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
+from stat import S_ISREG, S_IWUSR
 from typing import NamedTuple
 
 from ha.world import ProcessUsage, ResourceUsage
+from ha.world.real import lifeline
 from ha.world.real.zygote import signals
 
 _CPUCLOCK_SCHED = 2
 _PSS = re.compile(r"^Pss:\s+(\d+) kB$", re.MULTILINE)
 _BOOT_TIME = re.compile(r"^btime (\d+)$", re.MULTILINE)
+_NO_STATE = re.compile(r"^/(dev|proc|sys)/|/__pycache__/|/hsperfdata_")
+"""Files of the kernel, and those that Python and Java write for every program."""
+_LOOK_S = 0.002
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
@@ -110,12 +115,42 @@ def measure_processes(pids: Iterable[int]) -> dict[int, ResourceUsage]:
     return measured
 
 
+def measure_family() -> ResourceUsage:
+    """Measure this process with its descendants."""
+    return measure_processes([os.getpid()])[os.getpid()]
+
+
+def files_being_written(duration_s: float) -> set[Path]:
+    """Return the files that programs below this process have open for writing. Look repeatedly for `duration_s`."""
+    folders, found, deadline = [], set(), time.monotonic() + duration_s
+    for pid in signals.descendants(os.getpid()):
+        with suppress(FileNotFoundError, ProcessLookupError):
+            if os.fsencode(lifeline.__file__) not in Path(f"/proc/{pid}/cmdline").read_bytes():  # no fork of a zygote
+                folders.append(f"/proc/{pid}/fd")
+    while True:
+        for folder in folders:
+            with suppress(FileNotFoundError, ProcessLookupError, PermissionError), os.scandir(folder) as links:
+                found.update(filter(None, map(_written_file, links)))
+        if time.monotonic() >= deadline:
+            return found
+        time.sleep(_LOOK_S)
+
+
+def _written_file(link: os.DirEntry[str]) -> Path | None:
+    """The descriptor may be closed and reused meanwhile, so its name is read twice."""
+    with suppress(FileNotFoundError):
+        name = os.readlink(link)  # noqa: PTH115  (faster)
+        if name.startswith("/") and not _NO_STATE.search(name) and link.stat(follow_symlinks=False).st_mode & S_IWUSR:
+            is_file = S_ISREG(link.stat().st_mode) and link.stat().st_nlink > 0
+            return Path(name) if is_file and name == os.readlink(link) else None  # noqa: PTH115
+    return None
+
+
 def _measure(pid: int, stat: _Stat) -> ResourceUsage | None:
-    """Measure one process and its ended children. Return None if it has ended, too."""
-    memory_bytes = proportional_set_size(pid)
-    if memory_bytes is None:
-        return None
+    """Measure one process and its ended children. Return None if it has ended too, or hides its memory."""
     try:
+        if (memory_bytes := proportional_set_size(pid)) is None:
+            return None
         return ResourceUsage(cpu_time_s(pid) + stat.ended_children_cpu_s, memory_bytes)
     except OSError:
         return None
