@@ -1,0 +1,140 @@
+"""A power cut loses what a real program had not synced, and nothing else."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+from random import Random
+
+import orjson
+import pytest
+import trio
+
+from ha.concurrency import gather
+from ha.world import DiskError, Evidence, SlowDisk, Throttle
+from ha.world.real.power.loss import Durable, Synced, inode_of, lose_unsynced
+from ha.world.real.world import RealWorld, open_world
+from tests.unit.world.real.writers import AFTER_ERRORS, RECORD_BYTES, RIGHT, WRONG, M
+
+
+class Writer:
+    def __init__(self, world: RealWorld, node: str) -> None:
+        self.world, self.node, self.data = world, node, world.disk_path(node, "writer") / "data"
+        self.data.mkdir(parents=True)
+        (self.data / "old").write_bytes(b"." * 100_000)
+        (self.data / "setup").write_text("setup")
+
+    async def boot(self, way: str = "") -> None:
+        await self.world.boot(self.node, "writer", "writer_node:serve", orjson.dumps({"way": way or self.node}))
+
+    @property
+    def log(self) -> str:
+        return self.world.read_log(self.node, "writer", 0)[0]
+
+    async def wait_more(self, text: str = ">", count: int = 3) -> None:
+        count += self.log.count(text)
+        while self.log.count(text) < count:
+            assert "Traceback" not in self.log, self.log
+            await trio.sleep(0.02)
+
+    async def cut(self, tear_seed: int | None = None) -> Evidence:
+        return await self.world.power.cut(self.node, partial(self.world.signal, self.node, "kill"), tear_seed)
+
+    def has_lost(self) -> bool:
+        sized = (self.data / "sized").stat()
+        assert ((self.data / "setup").read_text(), sized.st_size, sized.st_mode & 0o777) == ("setup", M, 0o400)
+        files = [path for path in self.data.rglob("*") if path.is_file()]
+        is_replaced = self.node in ("replace", "no-folder-sync")  # the temporary file does not count
+        stored = b"".join(path.read_bytes() for path in ([self.data / "old"] if is_replaced else files))
+        return any(one.encode().ljust(RECORD_BYTES) not in stored for one in re.findall(r"<\d+>", self.log))
+
+
+@asynccontextmanager
+async def writers(directory: Path, nodes: Iterable[str]) -> AsyncIterator[list[Writer]]:
+    with trio.fail_after(60):
+        async with open_world(nodes=list(nodes), directory=directory, path=[str(Path(__file__).parent)]) as world:
+            yield [Writer(world, node) for node in nodes]
+
+
+async def test_only_the_wrong_ways_of_writing_lose_records(tmp_path: Path) -> None:
+    async with writers(tmp_path, RIGHT | WRONG) as group:
+        await gather(Writer.boot, group)
+        await gather(Writer.wait_more, group)
+        evidence = dict(zip(RIGHT | WRONG, await gather(Writer.cut, group), strict=True))
+    assert [one.node for one in group if one.has_lost()] == list(WRONG)
+    assert [node for node, seen in evidence.items() if "limits" in seen] == ["aio"]
+    assert evidence["overwrites-once"]["files"]["old"] == {"lost": RECORD_BYTES}
+
+
+@pytest.mark.slow
+async def test_failed_syncs_lose_records_unless_they_are_written_again(tmp_path: Path) -> None:
+    async def fail_and_cut(one: Writer) -> None:
+        await one.boot()
+        await one.wait_more()
+        await one.world.impose(DiskError(one.node))
+        await one.wait_more("EIO")
+        await one.world.lift(DiskError(one.node))
+        await one.wait_more()
+        await one.cut()
+
+    async with writers(tmp_path, AFTER_ERRORS) as group:
+        await gather(fail_and_cut, group)
+    assert [one.node for one in group if one.has_lost()] == ["ignores", "retries"]
+
+
+@pytest.mark.slow
+async def test_other_faults_do_not_change_what_is_lost(tmp_path: Path) -> None:
+    async def disturb_and_cut(one: Writer) -> None:
+        await one.boot("fsync" if "right" in one.node else "overwrites-once")
+        await one.wait_more()
+        if "slow" in one.node:
+            await one.world.impose(SlowDisk(one.node, 100))
+        if "throttled" in one.node:
+            await one.world.impose(Throttle(one.node, 0.05))
+        if "paused" in one.node:
+            async with one.world.power.hold_call([one.node], "sync", 1):
+                await one.world.signal(one.node, "pause")
+        await one.cut(1 if "torn" in one.node else None)
+
+    nodes = [f"{way}-{state}" for way in ("right", "wrong") for state in ("slow", "throttled", "paused", "torn")]
+    async with writers(tmp_path, nodes) as group:
+        await gather(disturb_and_cut, group)
+    assert [one.node for one in group if one.has_lost()] == nodes[4:]
+
+
+@pytest.mark.slow
+async def test_the_nth_call_of_a_start_is_held_until_the_fault_has_hit(tmp_path: Path) -> None:
+    async with writers(tmp_path, ["rename"]) as (one,), trio.open_nursery() as nursery:
+        nursery.start_soon(one.boot)
+        async with one.world.power.hold_call([one.node], "rename", 3) as moment:
+            assert (moment["file"], one.log.count(">")) == (str(2 * RECORD_BYTES), 2)
+        await one.wait_more()
+        async with one.world.power.hold_call([one.node], "rename", 1) as moment:
+            await one.cut()
+    assert not (one.data / str(moment["file"])).exists()
+    assert not one.has_lost()
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "truncated_to", "possible"),
+    [
+        (b"a", b"abcd", None, {b"ab", b"abc"}),
+        (b"xyz", b"abc", None, {b"xyz"}),
+        (b"xyz", b"abc", 0, {b"a", b"ab"}),
+        (bytes(2000), b"a" * 1100 + bytes(900), None, {(b"a" * n).ljust(2000, b"\0") for n in (512, 1024)}),
+    ],
+    ids=["append", "one sector", "truncated", "preallocated"],
+)
+def test_a_write_is_torn_as_on_a_disk(
+    tmp_path: Path, old: bytes, new: bytes, truncated_to: int | None, possible: set[bytes]
+) -> None:
+    path, found = tmp_path / "file", set()
+    for seed in range(10):
+        path.write_bytes(new)
+        files = [(inode_of(path.stat()), Synced(size=len(old), chunks={0: old}, truncated_to=truncated_to))]
+        lose_unsynced(Durable(bytes(tmp_path), files, [], has_unseen_syncs=False, limits=[]), Random(seed))
+        found.add(path.read_bytes())
+    assert found == possible
