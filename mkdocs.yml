@@ -52,6 +52,7 @@ nav:
       - Upgrade: guides/upgrade.md
       - Read a report: guides/read-a-report.md
       - Write an experiment: guides/write-an-experiment.md
+      - Time faults by events: guides/moments.md
       - Watch a cluster, and break it: guides/live.md
       - The network: guides/network.md
       - Spread a cluster over sites: guides/sites.md

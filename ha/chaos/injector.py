@@ -10,6 +10,8 @@ cuts it short is not attested.
 
 A single process that was killed is restarted. A task watches for that, and records the time.
 
+In a chain, an entry waits for an `Edge` of the one before. A fault that is missed passes both of its edges at once.
+
 A permanent fault is never undone. If it keeps a whole node from running, that node is lost.
 
 A pause of a single process ends when the system replaces that process because it does not respond. The fault is then
@@ -19,7 +21,6 @@ undone early, so that the new process runs. A throttle applies to the new proces
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from dataclasses import dataclass
 from itertools import pairwise
 from math import inf
 from typing import Literal
@@ -28,36 +29,33 @@ import msgspec
 import trio
 
 from ha.chaos.actions import Action, PauseAction, cut_links
+from ha.chaos.description import describe as describe  # noqa: PLC0414
+from ha.chaos.description import describe_target as describe_target
 from ha.chaos.faults import ACTIONS, Occurrence
-from ha.chaos.targets import Victim, WithoutLost, resolve
+from ha.chaos.moments import Entry, MissedError, Moments, Recovery
+from ha.chaos.targets import ChainSelection, Victim, resolve
 from ha.concurrency import gather
 from ha.history import Event, FaultEvent, ProcessRestart
-from ha.spec import Fault, LogLine, MomentName, Target
+from ha.spec import Fault, Target, Topology
 from ha.spec.durations import format_duration
-from ha.spec.faults import INSTANT, MOMENTS, OF_PROCESSES, is_crash
+from ha.spec.faults import FAULT_KINDS, INSTANT, OF_PROCESSES, is_crash
+from ha.spec.moments import PREVIOUS, TRIGGER
+from ha.spec.schedule import WAIT_S, is_call
 from ha.spec.site_faults import side_of_clients
-from ha.system import NoLeaderSeenError, Selection, Supervisor
+from ha.system import NoLeaderSeenError, NotReadyError, Selection, Supervisor
 from ha.world import CLIENTS, Evidence, Link, NotAttestedError, Random
 
 _LIMIT_S = 30.0
 """Limit of one injection or one undo, besides the grace period. Both are shielded from cancellation."""
+_QUIET_POLL_S = 0.01
 _LATE_SHARE = 0.1
 _LATE_S = 0.25
 """A fault may lose this share of its duration to the end of the load, or this time if that is at most half of it."""
 
 
-@dataclass(frozen=True, eq=False)
-class _Entry:
-    """An entry of the schedule. Its times count from `start`, on trio's clock."""
-
-    fault: Fault
-    random: Random
-    start: float
-    load_s: float
-
-
 class _Active(msgspec.Struct):
     index: int
+    entry: Entry
     fault: Fault
     victims: list[Victim]
     actions: list[Action]
@@ -73,6 +71,7 @@ class _Active(msgspec.Struct):
 class Injector:
     """Injects faults into one cluster. `emit` receives a `FaultEvent` for each injection and each undo, and a
     `ProcessRestart` when a killed process runs again. `has_clients`: there are clients of a load, which have a site.
+    Quiet periods need `recovery`, and relative targets the `topology`.
     """
 
     def __init__(
@@ -84,10 +83,20 @@ class Injector:
         emit: Callable[[Event], None],
         now_s: Callable[[], float],
         has_clients: bool = True,
+        recovery: Recovery | None = None,
+        topology: Topology | None = None,
     ) -> None:
+        self.not_recovered: str | None = None
+        """Why a quiet period has ended the schedule."""
+        self._recovery = recovery
+        self._moments = Moments(cluster.world, view, recovery, self._wait_quiet)
+        self._has_chain = False
+        self._performing = 0
+        self._quiet: list[trio.CancelScope] = []
+        """The quiet periods since the last injection. The next one makes them begin again."""
         self._has_clients = has_clients
         self._supervisor = cluster
-        self._view = WithoutLost(view, cluster)
+        self._view = ChainSelection(view, cluster, topology)
         self._random = random
         self._emit = emit
         self._now_s = now_s
@@ -98,7 +107,7 @@ class Injector:
         self._watchers: trio.Nursery | None = None
         self._planned: trio.CancelScope | None = None
         """With a procedure: its cancellation ends the planned load."""
-        self._due: dict[_Entry, float] = {}
+        self._due: dict[Entry, float] = {}
         """For each entry that has not ended, when it injects next. inf: it does not, or at an unknown time."""
         self._changes = trio.lowlevel.ParkingLot()
 
@@ -112,17 +121,23 @@ class Injector:
     ) -> None:
         """Run the schedule for `load_s` seconds, call `afterwards`, then undo all faults that are still in force.
 
-        The schedule also lasts as long as `procedure` runs. It ends at once if that returns False.
+        The schedule also lasts as long as `procedure` runs. It ends at once if that returns False. A chain ends
+        with its last fault, if that is earlier than `load_s`.
         """
+        self._has_chain = any(fault.follows for fault in faults)
         async with trio.open_nursery() as watchers:
             try:
                 with trio.move_on_after(load_s if procedure is None else inf):
                     self._start = trio.current_time()
                     async with trio.open_nursery() as nursery:
                         self._entries, self._watchers = nursery, watchers
+                        self._moments.tasks = watchers
                         self.add(faults, load_s=load_s)
+                        positions = (i for i, fault in enumerate(faults) if fault.after_step is None)
+                        for entry, position in zip(self._due, positions, strict=True):
+                            entry.position = position
                         if procedure is None:
-                            nursery.start_soon(trio.sleep, load_s)
+                            nursery.start_soon(trio.sleep, 0 if self._has_chain else load_s)
                         else:
                             self._planned = trio.CancelScope(deadline=self._start + load_s)
                             nursery.start_soon(self._outlast, procedure, self._planned, nursery.cancel_scope)
@@ -148,10 +163,14 @@ class Injector:
         """
         self._add([fault for fault in faults if fault.after_step is None], self._start, load_s)
 
-    def _add(self, faults: Sequence[Fault], start: float, load_s: float) -> list[_Entry]:
+    def _add(self, faults: Sequence[Fault], start: float, load_s: float) -> list[Entry]:
         assert self._entries is not None, "no schedule is running"
         assert self._watchers is not None
-        entries = [_Entry(fault, Random(self._random.getrandbits(64)), start, load_s) for fault in faults]
+        entries = [Entry(fault, Random(self._random.getrandbits(64)), start, load_s) for fault in faults]
+        for previous, entry in pairwise(entries):
+            if entry.fault.follows is not None:
+                entry.follows = previous.injection if entry.fault.follows == "start" else previous.end
+                entry.named = previous.named
         for entry in entries:
             self._set_due(entry, entry.fault.at_s)
             self._entries.start_soon(self._run_entry, entry, self._watchers)
@@ -175,7 +194,7 @@ class Injector:
         while not condition():
             await self._changes.park()
 
-    def _set_due(self, entry: _Entry, at_s: float) -> None:
+    def _set_due(self, entry: Entry, at_s: float) -> None:
         self._due[entry] = entry.start + at_s if entry.fault.when is None else inf
         self._changes.unpark_all()
 
@@ -184,19 +203,24 @@ class Injector:
         assert self._entries is not None, "no schedule is running"
         (self._planned or self._entries.cancel_scope).cancel()
 
-    async def _run_entry(self, entry: _Entry, watchers: trio.Nursery) -> None:
+    async def _run_entry(self, entry: Entry, watchers: trio.Nursery) -> None:
         try:
             await self._run_occurrences(entry, watchers)
         finally:
             del self._due[entry]
             self._changes.unpark_all()
+        entry.end.finish()
 
-    async def _run_occurrences(self, entry: _Entry, watchers: trio.Nursery) -> None:
-        fault, start, load_s = entry.fault, entry.start, entry.load_s
-        for at_s, next_s in pairwise([*fault.occurrences_s(load_s), inf]):
+    async def _run_occurrences(self, entry: Entry, watchers: trio.Nursery) -> None:
+        fault, start = entry.fault, entry.start
+        if entry.follows is not None:
+            listens_early = fault.when and not fault.at_s and not (is_call(fault.when) and fault.follows == "start")
+            await (entry.follows.begun if listens_early else entry.follows.done).wait()
+            start = trio.current_time()
+        for at_s, next_s in pairwise([*fault.occurrences_s(entry.load_s), inf]):
             await trio.sleep_until(start + at_s)
-            moment = {} if fault.when is None else await self._wait_moment(fault, fault.when)
-            active = await self._inject(fault, entry.random, moment)
+            active = await self._inject(entry)
+            entry.injection.finish()
             self._set_due(entry, next_s)
             if active is None:
                 continue
@@ -204,14 +228,29 @@ class Injector:
                 watchers.start_soon(self._watch_restart, active, victim)
             if fault.fault == "pause" and fault.target.component is not None and self._supervisor.has_probes:
                 watchers.start_soon(self._watch_replacements, active)
-            if fault.for_s is not None:
-                if not is_crash(fault):
-                    planned_s = min(fault.for_s, load_s - at_s)
-                    active.cut_short = _cut_short(planned_s, left_s=start + load_s - active.injected_at)
-                await trio.sleep_until(active.injected_at + fault.for_s)
-                active.cut_short = ""
+            if fault.for_s or fault.until or self._has_chain:
+                await self._keep_in_force(active, at_s)
+                entry.end.begun.set()
                 if active in self._active:  # `heal` may have undone it
                     await self._undo(active, active.actions)
+
+    async def _keep_in_force(self, active: _Active, at_s: float) -> None:
+        entry, fault = active.entry, active.fault
+        if fault.until is not None:
+            active.cut_short = f"the load ended before the fault did (until: {fault.until})"
+            await self._wait(lambda: entry.until is not None)
+            if entry.until is not None and entry.until.has_come:
+                await trio.sleep(fault.linger_s or 0)
+        elif fault.for_s is not None:
+            if not is_crash(fault):
+                planned_s = min(fault.for_s, entry.load_s - at_s)
+                active.cut_short = _cut_short(planned_s, left_s=entry.start + entry.load_s - active.injected_at)
+            await trio.sleep_until(active.injected_at + fault.for_s)
+        active.cut_short = ""
+
+    async def _watch_until(self, entry: Entry, nodes: Collection[str]) -> None:
+        entry.until = await self._moments.wait_until(entry.fault, nodes, entry.injection)
+        self._changes.unpark_all()
 
     async def _watch_restart(self, active: _Active, victim: Victim) -> None:
         assert victim.process is not None
@@ -235,59 +274,98 @@ class Injector:
                 ProcessRestart(at_s=now_s, index=active.index, process=str(victim), after_s=now_s - killed_s, by=by)
             )
 
-    async def _wait_moment(self, fault: Fault, when: LogLine | MomentName) -> Evidence:
-        """Wait for the moment of a fault, and return evidence. If the load ends first, record the fault as missed."""
-        line = when if isinstance(when, LogLine) else MOMENTS[when]
-        try:
-            return {"moment": await self._supervisor.world.wait_log(line.process, line.log)}
-        except trio.Cancelled:
-            missed = f"the trigger did not fire: no {line.process} logged '{line.log}' before the load ended"
-            self._record(self._now_s(), self._begin(fault), "inject", {}, missed)
-            raise
+    async def _wait_quiet(self, entry: Entry) -> Evidence:
+        """Wait until no fault is in force and the system has recovered. If it does not, end the schedule."""
+        assert self._recovery is not None, "only a run has clients"
+        while True:
+            while self._active or self._performing or (entry.follows and next(iter(self._due)) is not entry):
+                await trio.sleep(_QUIET_POLL_S)
+            since_s = self._now_s()
+            with trio.CancelScope() as scope:
+                self._quiet.append(scope)
+                try:
+                    await self._recovery.wait_recovered()
+                except NotReadyError as error:
+                    self.not_recovered = f"in the quiet period from {since_s:.1f} s, {error}"
+                    self.end()
+                    raise MissedError("the system did not recover before it") from error
+                entry.named |= await self._view.old_roles(entry.random)
+                return {}
 
-    def _begin(self, fault: Fault) -> _Active:
+    def _begin(self, entry: Entry) -> _Active:
         """Return the next injection, which has no victims yet."""
         self._count += 1
-        return _Active(self._count - 1, fault, [], [], trio.current_time())
+        return _Active(self._count - 1, entry, entry.fault, [], [], trio.current_time())
 
-    async def _inject(self, fault: Fault, random: Random, moment: Evidence) -> _Active | None:
-        """Return None if there is nothing to undo. `moment`: the evidence that the moment of the fault has come."""
-        unresolved = self._begin(fault)
-        begun_s = self._now_s()
+    async def _resolve(self, entry: Entry, target: Target, exclude: Collection[str] = ()) -> list[Victim]:
+        with trio.move_on_after(entry.fault.within_s or inf):
+            return await resolve(target, self._supervisor, self._view.of(entry.named), entry.random, exclude=exclude)
+        raise NoLeaderSeenError(f"no leader within {entry.fault.within_s:g} s")
+
+    async def _inject(self, entry: Entry) -> _Active | None:
+        """Wait for the moment and inject the fault, or record it as missed. Returns None if nothing is to undo."""
+        fault = entry.fault
+        moment: Evidence = {}
+        victims: list[Victim] = []
+        unresolved, begun_s = None, None
         try:
-            victims = await resolve(fault.target, self._supervisor, self._view, random)
-            others = await self._other_ends(fault, victims, random)
-        except NoLeaderSeenError as error:
-            self._record(begun_s, unresolved, "inject", {}, str(error))
+            if is_call(fault.when) and fault.target.select != TRIGGER:
+                victims = await self._resolve(entry, fault.target)
+            if fault.when is not None:
+                callers = [victim.node for victim in victims] or self._view.voters
+                moment = await self._moments.wait_when(entry, callers, default_s=WAIT_S if self._has_chain else inf)
+            unresolved, begun_s = self._begin(entry), self._now_s()
+            victims = victims or await self._resolve(entry, fault.target)
+            others = await self._other_ends(entry, victims)
+            if self._has_chain and not (victims and (others or "from" not in FAULT_KINDS[fault.fault].optional)):
+                raise MissedError("no node is at the other end" if victims else "the target matched no node")  # noqa: TRY301
+        except (MissedError, NoLeaderSeenError, NotAttestedError) as error:
+            entry.named[PREVIOUS] = []
+            self._record(begun_s or self._now_s(), unresolved or self._begin(entry), "inject", {}, str(error))
             return None
         except trio.Cancelled:
-            self._record(begun_s, unresolved, "inject", {}, "the load ended before the target was resolved")
+            what = "the target was resolved" if unresolved else f"the trigger ({fault.when}) fired"
+            missed = unresolved or self._begin(entry)
+            self._record(begun_s or self._now_s(), missed, "inject", {}, f"the load ended before {what}")
             raise
+        return await self._hit(unresolved.index, entry, victims, others, moment)
+
+    async def _hit(
+        self, index: int, entry: Entry, victims: list[Victim], others: list[str], moment: Evidence
+    ) -> _Active | None:
+        fault, random = entry.fault, entry.random
         side = side_of_clients(self._supervisor.sites, fault) if self._has_clients else None
         if side == "from":
             others.append(CLIENTS)
         actions = list(ACTIONS[fault.fault](Occurrence(fault, victims, others, random, has_clients=side == "target")))
-        active = _Active(unresolved.index, fault, victims, actions, trio.current_time())
+        active = _Active(index, entry, fault, victims, actions, trio.current_time())
         has_undo = fault.fault not in INSTANT and not fault.is_permanent
         if has_undo:
             self._active.append(active)
         for victim in victims if fault.is_permanent and fault.fault in OF_PROCESSES else ():
             self._supervisor.lose(victim.node, "paused" if fault.fault == "pause" else "down")
+        entry.named[PREVIOUS] = [victim.node for victim in victims]
+        entry.injection.begun.set()
+        if not has_undo:
+            entry.end.begun.set()
+        if fault.until is not None:
+            self._moments.tasks.start_soon(self._watch_until, entry, entry.named[PREVIOUS])
         await self._perform(active, "inject", actions, moment)
-        if fault.fault == "stop":  # an orderly exit takes time, in which the process is not down yet
-            active.injected_at = trio.current_time()
+        is_torn = fault.fault == "torn-write" and not any(self._supervisor.is_on(one.node) for one in victims)
+        if fault.fault in ("stop", "power-cut") or is_torn or self._has_chain:
+            active.injected_at = trio.current_time()  # the process may have run until now
         return active if has_undo else None
 
-    async def _other_ends(self, fault: Fault, victims: Sequence[Victim], random: Random) -> list[str]:
+    async def _other_ends(self, entry: Entry, victims: Sequence[Victim]) -> list[str]:
         """Return the nodes at the other end of the victims' links. Raises NoLeaderSeenError."""
-        hit = {victim.node for victim in victims}
+        fault, hit = entry.fault, {victim.node for victim in victims}
         if fault.source is None:
             return [node for node in self._supervisor.nodes if node not in hit]
         if fault.source.select == CLIENTS:
             return [CLIENTS]
         if fault.is_within_target:
             return sorted(hit)
-        found = await resolve(fault.source, self._supervisor, self._view, random, exclude=hit)
+        found = await self._resolve(entry, fault.source, exclude=hit)
         return [victim.node for victim in found]
 
     async def heal(self, core: Collection[str]) -> None:
@@ -322,8 +400,12 @@ class Injector:
         evidence: dict[str, object] = {}
         limit_s = _LIMIT_S + (self._supervisor.grace_period_s or 0.0)
         failure = f"took over {limit_s:g} s"
+        while self._quiet:
+            self._quiet.pop().cancel()
+        self._performing += 1
         with trio.CancelScope(shield=True), trio.move_on_after(limit_s):
             evidence, failure = await self._run_concurrently(what, actions)
+        self._performing -= 1
         error = failure or active.cut_short or ("" if actions else "the target matched no node")
         if is_crash(active.fault):
             for victim in active.victims:
@@ -383,6 +465,8 @@ class Injector:
                 evidence=dict(evidence),
                 error=error or None,
                 is_permanent=active.fault.is_permanent,
+                entry=active.entry.position,
+                wait=active.entry.when if action == "inject" else active.entry.until,
             )
         )
 
@@ -398,30 +482,3 @@ def _cut_short(planned_s: float, *, left_s: float) -> str:
     if planned_s - left_s <= max(_LATE_SHARE * planned_s, min(_LATE_S, planned_s / 2)):
         return ""
     return f"it began so late that the load ended after {max(left_s, 0):.2f} s of its {format_duration(planned_s)}"
-
-
-def describe(fault: Fault) -> str:
-    """Return target and fields of a fault in words: ``etcd on one control-plane``, ``etcd-leader, 30ms``."""
-    details = [] if fault.source is None else [f"from {describe_target(fault.source)}"]
-    if fault.is_within_target:
-        details = ["among them"]
-    if fault.direction not in (None, "both"):
-        details.append(f"{fault.direction} only")
-    if fault.latency_s is not None:
-        details.append(format_duration(fault.latency_s))
-    if fault.jitter_s is not None:
-        details.append(f"jitter {format_duration(fault.jitter_s)}")
-    if fault.bytes_per_s is not None:
-        details.append(f"{fault.bytes_per_s:g} bytes/s")
-    if fault.offset_s is not None:
-        details.append(format_duration(fault.offset_s))
-    if fault.rate is not None:
-        details.append(f"rate {fault.rate:g}")
-    if fault.share is not None:
-        details.append(f"{100 * fault.share:g} %")
-    return ", ".join([describe_target(fault.target), *details])
-
-
-def describe_target(target: Target) -> str:
-    nodes = target.select if target.take == "all" else f"{target.take} {target.select}"
-    return nodes if target.component is None else f"{target.component} on {nodes}"

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from copy import copy
 
 import msgspec
 
-from ha.spec import Target
+from ha.spec import Target, Topology
+from ha.spec.moments import is_relative, old_roles
 from ha.spec.steps import LOST, SURVIVORS
-from ha.spec.targets import count_taken
+from ha.spec.targets import Targets, count_taken
 from ha.system import Selection, Supervisor
 from ha.world import Random
 
@@ -61,3 +63,30 @@ class WithoutLost:
             roles = sorted({nodes[node].role for node in lost if node in nodes})
             return sorted({node for role in roles for node in await self.select(role)})
         return [node for node in await self._view.select(select) if node == select or node not in lost]
+
+
+class ChainSelection(WithoutLost):
+    """Also adds the relative targets of `ha.spec.moments`, if it has the topology."""
+
+    def __init__(self, view: Selection, supervisor: Supervisor, topology: Topology | None) -> None:
+        super().__init__(view, supervisor)
+        self._targets = Targets.of(topology) if topology else Targets({}, {})
+        self._leader = f"{topology.rules.voter_role()}-leader" if topology else ""
+        self._named: Mapping[str, list[str]] = {}
+
+    def of(self, named: Mapping[str, list[str]]) -> Selection:
+        """Return the selection of a chain in which the relative targets mean these nodes."""
+        selection = copy(self)
+        selection._named = named  # noqa: SLF001  (of this class)
+        return selection
+
+    async def select(self, select: str) -> list[str]:
+        if self._leader and is_relative(select, self._targets):
+            return self._named.get(select, [])
+        return await super().select(select)
+
+    async def old_roles(self, random: Random) -> dict[str, list[str]]:
+        """Name the leader and its followers. Without a leader, any node stands in. Raises NoLeaderSeenError."""
+        leaders = await self.select(self._leader) if self._leader in self._targets.selectors else []
+        others = [node for node in self.voters if node not in (*leaders, *self._supervisor.lost)]
+        return old_roles([*leaders, *random.sample(others, len(others))])

@@ -152,7 +152,7 @@ def _explains(fault: FaultRecord, event: ComponentExit) -> bool:
 
 
 def end_of(fault: FaultRecord) -> float:
-    """Return when a fault or a step was over."""
-    if fault.fault in INSTANT:
+    """Return when a fault or a step was over. One that was missed is over at once."""
+    if fault.fault in INSTANT or (not fault.nodes and not fault.attested and not is_step(fault)):
         return fault.injected_s + fault.took_s
     return inf if fault.undone_s is None else fault.undone_s

@@ -29,7 +29,8 @@ def scaling_note(spec: Scenario, loaded: LoadedScenario) -> Iterator[str]:
         preset, duration = nearest_preset(spec.topology.timings), format_duration(spec.experiment.duration_s)
         yield (
             f"{preset} timings multiply all times and limits of {spec.experiment.name} by {factor:g} (the load lasts "
-            f"{duration}); to keep them as written, set 'tuned_for: {preset}' in the experiment"
+            f"{'at most ' if spec.experiment.has_chain else ''}{duration}); "
+            f"to keep them as written, set 'tuned_for: {preset}' in the experiment"
         )
 
 

@@ -205,7 +205,8 @@ def _run_simulated(spec: Scenario, seed: int, directory: Path, repeat: str) -> R
     task in the schedule that the seed decides.
     """
     try:
-        with SimulationProgress(progress_console(), load_s=spec.experiment.duration_s) as progress:
+        load_s = 0 if spec.experiment.has_chain else spec.experiment.duration_s
+        with SimulationProgress(progress_console(), load_s=load_s) as progress:
             done, _ = run_scenario(
                 system_of(spec.topology), spec, seed=seed, directory=directory, listener=progress, repeat=repeat
             )

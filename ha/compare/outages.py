@@ -69,6 +69,9 @@ def summarize(
     start_s = next(one.at_s for one in run.events if isinstance(one, PhaseEvent) and one.phase == "faults")
     operations = [one for one in measured_operations(run) if one.invoked_s >= start_s]
     load = Window(start_s, _measured_until_s(scenario, result.faults, operations, start_s))
+    if scenario.experiment.has_chain:
+        end_s = next(one.at_s for one in run.events if isinstance(one, PhaseEvent) and one.phase == "recovery")
+        load = Window(start_s, max((one.invoked_s for one in operations if one.invoked_s < end_s), default=start_s))
     operations = [one for one in operations if not _has_stalled(one, stalls, load.end_s)]
     stalled_s = _covered_s(Window(min(fault.injected_s for fault in result.faults), load.end_s), stalls)
     figures = msgspec.structs.replace(figures, stalled_s=round(stalled_s, _DIGITS))

@@ -11,6 +11,7 @@ import trio
 
 from ha.check.exits import GRACE_S, STOPPED_BY_STEP
 from ha.custom.probes import describe_status
+from ha.custom.sightings import Sightings
 from ha.spec.custom.system import SystemSpec
 from ha.system import NodePlan, Supervisor
 from ha.system.logs import log_end
@@ -43,6 +44,7 @@ class SystemSupervisor(Supervisor):
         """For each node, a description of the exits that no fault has asked for."""
         self.given_up: set[str] = set()
         """Nodes whose process has exited, and is not restarted."""
+        self.started, self.leading = Sightings(), Sightings()
         self._bad_disks: list[DiskFull | DiskError | BitFlip] = []
         """A bit that could not be repaired stays here: the damage may have been copied."""
         self._mended_at: dict[str, float] = {}
@@ -72,6 +74,7 @@ class SystemSupervisor(Supervisor):
         await super().hold(kind, node, process)
 
     async def boot(self, node: str) -> ProcessInfo:
+        self._forget(node)
         self.given_up.discard(node)
         self._exits_with_damage.pop(node, None)
         self._signalled.discard(node)
@@ -116,6 +119,7 @@ class SystemSupervisor(Supervisor):
         return STOPPED_BY_STEP if self.was_stopped(node, end.pid) else None
 
     def restarts(self, node: str, end: ProcessExit) -> bool:
+        self._forget(node)
         if node in self._signalled:
             self._signalled.remove(node)
             return True
@@ -133,6 +137,10 @@ class SystemSupervisor(Supervisor):
         if policy == "never" or (policy == "on-failure" and end.code == 0):
             self.given_up.add(node)
         return node not in self.given_up
+
+    def _forget(self, node: str) -> None:
+        self.started.forget(node)
+        self.leading.forget(node)
 
     def log_end(self, node: str) -> str:
         return log_end(self.world, node, self.nodes[node].process)

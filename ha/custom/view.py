@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from math import inf
 
 import trio
 
@@ -11,6 +12,7 @@ from ha.custom.plan import expand_probe
 from ha.custom.probes import ProbeResult, run_probe
 from ha.custom.supervisor import SystemSupervisor
 from ha.history import LeaderClaim, NodeReady
+from ha.spec import MomentName
 from ha.spec.custom.polling import LEADER_PERIOD_S, READY_PERIOD_S, pause_s
 from ha.spec.custom.rules import system_selectors
 from ha.spec.custom.system import Probe, SystemSpec
@@ -57,14 +59,16 @@ class View:
         return {node: result.reason for node, result in zip(nodes, results, strict=True) if not result.passed}
 
     async def find_leader(self, role: str) -> tuple[str | None, str]:
-        """Return the only node of a role that claims to lead, or else None and the reason."""
+        """Return the newest leader of a role, if that is known, and the problem unless exactly one claims to lead."""
         nodes = self._system.names(role)
         claims = dict(zip(nodes, await gather(self._leads, nodes), strict=True))
         claimants = [node for node, claim in claims.items() if claim.passed]
         if len(claimants) == 1:
             return claimants[0], ""
         if claimants:
-            return None, f"several nodes claim to lead: {', '.join(claimants)}"
+            since = {node: self._supervisor.leading.since.get(node, inf) for node in claimants}  # inf: only just now
+            *_, older, newest = sorted(claimants, key=since.__getitem__)
+            return newest if since[older] < inf else None, f"several nodes claim to lead: {', '.join(claimants)}"
         example = min(nodes, key=lambda node: claims[node].passed is None)
         return None, f"no {role} claims to lead ({example}: {claims[example].reason})"
 
@@ -76,23 +80,39 @@ class View:
                 if self._system.roles[role].leader is not None:
                     nursery.start_soon(self._observe_claims, node, log, poll_s)
 
+    async def wait_moment(self, moment: MomentName, exclude: Collection[str]) -> str:
+        """See `ha.system.protocols.Watching`. Some view must `observe`."""
+        if moment == "started":
+            return await self._supervisor.started.wait_next(self._roles)
+        return await self._supervisor.leading.wait_next([node for node in self.voters if node not in exclude])
+
     async def _observe_readiness(self, node: str, log: EventLog, poll_s: float) -> None:
-        recorded = None
+        probe, started, recorded = self._system.ready_probe(self._roles[node]), self._supervisor.started, None
+        usual_s = pause_s(probe, max(poll_s, READY_PERIOD_S))
         while True:
+            begun, is_starting = trio.current_time(), node not in started.since
             result = await self._is_ready(node)
             if bool(result.passed) != recorded:
                 recorded = bool(result.passed)
                 log.event(NodeReady(at_s=log.now_s(), node=node, ready=recorded, reason=result.reason))
-            await trio.sleep(pause_s(self._system.ready_probe(self._roles[node]), max(poll_s, READY_PERIOD_S)))
+            if result.passed and is_starting:
+                started.add(node)
+            await started.pause(usual_s, least_s=_rest_s(probe, begun))
 
     async def _observe_claims(self, node: str, log: EventLog, poll_s: float) -> None:
-        role, recorded = self._roles[node], None
+        role, leading, recorded = self._roles[node], self._supervisor.leading, None
+        probe = self._system.roles[role].leader
         while True:
+            begun = trio.current_time()
             leads = (await self._leads(node)).passed
             if recorded is None or leads != recorded.leads:
                 recorded = LeaderClaim(at_s=log.now_s(), node=node, role=role, leads=leads)
                 log.event(recorded)
-            await trio.sleep(pause_s(self._system.roles[role].leader, max(poll_s, LEADER_PERIOD_S)))
+            if leads:
+                leading.add(node)
+            elif leads is not None:  # a leader that resumes after a pause is not a new one
+                leading.forget(node)
+            await leading.pause(pause_s(probe, max(poll_s, LEADER_PERIOD_S)), least_s=_rest_s(probe, begun))
 
     async def _wait_leader(self, role: str) -> str:
         deadline = trio.current_time() + _LEADER_WITHIN_S
@@ -102,7 +122,8 @@ class View:
                 return leader
             if trio.current_time() >= deadline:
                 raise NoLeaderSeenError(f"no single leader within {_LEADER_WITHIN_S:g} s: {problem}")
-            await trio.sleep(pause_s(self._system.roles[role].leader, LEADER_PERIOD_S))
+            with trio.move_on_after(pause_s(self._system.roles[role].leader, LEADER_PERIOD_S)):
+                await self._supervisor.leading.wait_next(self._system.names(role))
 
     async def _leads(self, node: str) -> ProbeResult:
         probe = self._system.roles[self._roles[node]].leader
@@ -135,3 +156,8 @@ class View:
             self._running_since[node] = processes[0].pid, trio.current_time()
         is_steady = trio.current_time() - self._running_since[node][1] >= _STEADY_S
         return ProbeResult(True) if is_steady else ProbeResult(False, "its program has only just started")
+
+
+def _rest_s(probe: Probe | None, begun: float) -> float:
+    """Return the shortest pause after a probe. A command uses the processor for as long as it takes."""
+    return 3 * (trio.current_time() - begun) if probe is not None and probe.command else 0.0

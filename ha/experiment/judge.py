@@ -156,6 +156,18 @@ def _limit_notes(run: RecordedRun) -> Iterator[str]:
         yield f"At a {fault} of {', '.join(victims)}, {limit}."
 
 
+def _until_notes(faults: Sequence[FaultRecord]) -> Iterator[str]:
+    """Name the faults that reached their limit before their `until`."""
+    in_vain: dict[str, list[str]] = {}
+    for fault in faults:
+        if fault.until is not None and not fault.until.has_come:
+            in_vain.setdefault(fault.until.moment, []).append(f"{fault.fault} ({fault.until.waited_s:.1f} s)")
+    for moment, names in in_vain.items():
+        during = f"{len(names)} faults" if names[2:] else f"the {' and the '.join(names)}"
+        what = "No failover happened" if moment == "new-leader" else f"'until' ({moment}) did not fire"
+        yield f"{what} during {during}. If the system needs more time, set a longer 'for' in the experiment."
+
+
 def _examine(
     system: System, run: RecordedRun, observed: Observed, limits: list[Claim], repaired: Repair | None, *, is_real: bool
 ) -> _Examined:
@@ -173,6 +185,7 @@ def _examine(
     notes = list(dict.fromkeys(note for one in results for note in one.notes))
     notes += repair.step_notes(run.events)
     notes += _overdue_notes(observed)
+    notes += _until_notes(run.faults)
     notes += _limit_notes(run)
     return _Examined(decision, standards.listed(claimed), checks, notes, busy.sign if busy else None, down)
 
@@ -343,6 +356,9 @@ def _fault_record(inject: FaultEvent, undone: Sequence[FaultEvent], restarts: li
         error=next((event.error for event in (inject, *undone) if event.error), None),
         restarts=restarts,
         is_permanent=inject.is_permanent,
+        entry=inject.entry,
+        when=inject.wait,
+        until=undone[-1].wait if undone else None,
     )
 
 

@@ -8,7 +8,7 @@ result from the recording.
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager, nullcontext
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from functools import partial
 from math import inf
 from pathlib import Path
@@ -25,6 +25,7 @@ from ha.concurrency import background
 from ha.experiment import environment
 from ha.experiment.failures import unwrapped_errors
 from ha.experiment.liveness import wait_serving
+from ha.experiment.quiet import QuietPeriods
 from ha.experiment.recording import Recording
 from ha.experiment.settling import Settler
 from ha.experiment.steps import StepRunner
@@ -39,7 +40,7 @@ from ha.system import NotReadyError, Running, StartFailedError, System, bring_up
 from ha.system.protocols import Diagnosable
 from ha.system.supervisor import OverdueExit
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
-from ha.world import Host, Random, World
+from ha.world import Host, NotAttestedError, Random, World
 from ha.world.real.machine_load import sample_timers
 
 _AFTER_FAILED_STEP_S = 3.0
@@ -48,6 +49,7 @@ _WITHOUT_QUORUM_S = 15.0
 """The recovery of a system that cannot recover. Its components get this long to notice that."""
 _AT_ONCE_S = 0.5
 _LEAD_IN_MAX_S = 10.0
+_LEAD_OUT_S, _LEAD_OUT_MAX_S = 0.5, 10.0
 
 
 class OpenWorld(Protocol):
@@ -147,6 +149,7 @@ class _Run:
         self._experiment = scenario.experiment
         self._topology = scenario.topology
         self._has_failed_step = False
+        self._not_recovered: str | None = None
         self._timeout_s = scenario.topology.timings.client_timeout
         self._recording = recording
         self._begin_faults = begin_faults
@@ -176,7 +179,7 @@ class _Run:
                 start_s = load.started_s
                 load_s = record.now_s() - start_s
                 record.phase("recovery")
-                not_recovered = await self._recover(host)
+                not_recovered = self._not_recovered or await self._recover(host)
                 not_recovered, down, final_reads = await self._inspect(host, load, not_recovered)
         record.phase("down")
         return Observed(
@@ -217,7 +220,16 @@ class _Run:
         # The injector needs a random stream that no other task draws from: equal seeds must hit equal targets, and the
         # draws of other tasks depend on timing.
         async with self._supervisor.world.client("chaos") as chaos, load.running():
-            injector = Injector(self._supervisor, view, chaos.random, emit=record.event, now_s=record.now_s)
+            quiet = QuietPeriods(self._running, host, record)
+            injector = Injector(
+                self._supervisor,
+                view,
+                chaos.random,
+                emit=record.event,
+                now_s=record.now_s,
+                recovery=quiet,
+                topology=self._topology,
+            )
             run = ActiveRun(
                 nodes=self._supervisor.records(),
                 recording=record,
@@ -233,6 +245,10 @@ class _Run:
             await self._lead_in(run)
             procedure = partial(self._run_steps, run) if run.experiment.steps else None
             await injector.run(faults, load_s=load_s, afterwards=heal_core, procedure=procedure)
+            self._not_recovered = injector.not_recovered
+            if run.experiment.has_chain and not (self._not_recovered or run.experiment.liveness):
+                await _lead_out(quiet)
+                end_s = record.now_s()
         for node in self._supervisor.nodes if procedure else ():
             if not self._supervisor.is_on(node):  # no step is left that could start it
                 self._supervisor.lose(node, "down")
@@ -241,9 +257,10 @@ class _Run:
     async def _lead_in(self, run: ActiveRun) -> None:
         """Hold back a schedule that begins at once until each workload was served, so that it has data to damage."""
         experiment, record = run.experiment, self._recording
-        times_s = [fault.at_s for fault in experiment.faults if fault.after_step is None]
+        times_s = [one.at_s for i, one in enumerate(experiment.faults) if not (one.after_step or (i and one.follows))]
         times_s += [max(step.at_s, step.after_s) for step in experiment.steps[:1]]
-        if run.is_steered or experiment.missed_faults == "ignored" or min(times_s, default=inf) >= _AT_ONCE_S:
+        is_exempt = experiment.missed_faults == "ignored" and not experiment.has_chain
+        if run.is_steered or is_exempt or min(times_s, default=inf) >= _AT_ONCE_S:
             return
         first = len(record.operations)
         with trio.move_on_after(_LEAD_IN_MAX_S):
@@ -300,6 +317,13 @@ class _Run:
         except NotReadyError as error:
             return str(error)
         return None
+
+
+async def _lead_out(quiet: QuietPeriods) -> None:
+    """Let the load go on after a chain, so that it shows the end of the last outage."""
+    with trio.move_on_after(_LEAD_OUT_MAX_S), suppress(NotReadyError, NotAttestedError):  # the next phase judges it
+        await quiet.wait_recovered()
+        await trio.sleep(_LEAD_OUT_S)
 
 
 def _count(arrivals: Arrivals, load_s: float) -> ArrivalCounts:

@@ -13,6 +13,11 @@ from ha.report.finding import costs, finding, suspect
 from ha.report.presentation import presentation_of
 from ha.report.text import Check
 
+_NO_POWER_CUT = (
+    "No power cut was tested, so the writes may not be on disk. "
+    "Add {fault: power-cut, target: all, at: 3s, for: 1s} to the experiment, or run ha fuzz."
+)
+
 
 class Conclusion(NamedTuple):
     """Statements without a full stop. Only a pass has a `cost`. `others`: outages that neither statement names."""
@@ -31,8 +36,9 @@ def conclusion(run: Run) -> Conclusion:
 
 def caveats(result: Result) -> dict[str, list[str]]:
     """Return, by label, what every summary states beside the verdict."""
+    is_durable = result.verdict == "pass" and result.system is not None and "durable" in result.system.promises
     found = {
-        "note": result.notes,
+        "note": [*result.notes, _NO_POWER_CUT] if is_durable and "power cut" in result.untried_faults else result.notes,
         "machine": [f"too busy: {result.overload}"] if result.overload else [],
         "not tried": [", ".join(result.untried_faults)] if result.untried_faults else [],
     }

@@ -151,7 +151,7 @@ class Progress(Display):
 
 
 class SimulationProgress(Progress):
-    """The display of a simulation with a load of `load_s`. All times are virtual.
+    """The display of a simulation with a load of `load_s`, or 0 if a chain decides that. All times are virtual.
 
     It is redrawn when something happens, at most ten times per second of real time.
     """
@@ -188,6 +188,7 @@ class SimulationProgress(Progress):
         speed = f", {self._seen_s / real_s:.1f} \N{MULTIPLICATION SIGN} real time" if real_s > 0 else ""
         over = self._seen_s > self._load_end_s
         planned = f"load of {self._load_s:g} s done" if over else f"of {self._load_end_s:.1f} s, then recovery"
+        planned = planned if self._load_s else "until the last fault has ended"
         note = Text(planned + speed, style="dim")
         table.add_row("", Text("simulated", style="dim"), Text(f"{self._seen_s:5.1f} s"), note)
         return table

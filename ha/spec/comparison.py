@@ -13,6 +13,7 @@ from ha.spec.benchmarks import TIMINGS, Benchmark, below
 from ha.spec.expect import Expect
 from ha.spec.faults import INSTANT
 from ha.spec.model import Experiment, Fault, Scenario, Topology, Workload
+from ha.spec.moments import is_adaptive
 from ha.spec.override import fit_timings, override_topology, scale_times, without_tls
 from ha.spec.problems import Problems, Report, report_duplicates
 from ha.spec.timings import Timings
@@ -226,8 +227,8 @@ def takeover_s(topology: Topology, group: str, faults: Sequence[Fault] = (), *, 
 
 
 def leaves_changes(experiment: Experiment) -> bool:
-    """Report whether an experiment changes a cluster for good, so that no other one can use that cluster afterwards."""
-    return bool(experiment.steps) or any(fault.is_permanent for fault in experiment.faults)
+    """Report whether an experiment needs its own cluster: it changes it for good, or its faults depend on events."""
+    return bool(experiment.steps) or is_adaptive(experiment) or any(fault.is_permanent for fault in experiment.faults)
 
 
 def with_pace(experiment: Experiment, pace: float, fault_s_min: float) -> Experiment:
@@ -235,6 +236,8 @@ def with_pace(experiment: Experiment, pace: float, fault_s_min: float) -> Experi
 
     All faults get the same factor, so they keep their order. The time after the last repair is scaled by `pace`.
     """
+    if is_adaptive(experiment):  # the system sets its pace
+        return experiment
     held = [one for one in experiment.faults if one.fault not in INSTANT]
     lengths_s = [experiment.duration_s - one.at_s if one.for_s is None else one.for_s for one in held]
     factor = max([pace, *(min(1.0, fault_s_min / length_s) for length_s in lengths_s if length_s > 0)])

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from ha.spec.kubernetes.engines import engine_of
 from ha.spec.model import Experiment, Fault, LogLine, Target, Topology
 from ha.spec.problems import Report, nearest
 from ha.spec.vocabulary import COMPONENTS, FaultName, MomentName
@@ -193,6 +192,7 @@ OF_PROCESSES: tuple[FaultName, ...] = ("kill", "power-cut", "stop", "pause", "re
 MOMENTS: Mapping[MomentName, LogLine] = {
     "election": LogLine(process="etcd", log="became candidate at term"),
     "snapshot-sent": LogLine(process="etcd", log="sending database snapshot"),
+    "new-leader": LogLine(process="etcd", log="became leader at term"),
 }
 """What a member logs at each moment. The real etcd and our own members use the same words."""
 
@@ -276,23 +276,16 @@ def _check_source(fault: Fault, source: Target, path: str, report: Report) -> No
 
 def check_moment(fault: Fault, components: Collection[str], topology: Topology, path: str, report: Report) -> None:
     """Report a moment that cannot occur. `components`: all components of the topology."""
-    if isinstance(fault.when, LogLine) and fault.when.process not in components:
-        message = f"{fault.when.process} does not run on {topology.name!r}"
-        report(
-            f"{path}.when.process",
-            message,
-            allowed=", ".join(sorted(components)),
-            near=nearest(fault.when.process, components),
-        )
-    elif fault.when in (store := engine_of(topology, "etcd")).unlogged_moments:
-        report(f"{path}.when", f"{store.title} does not log this moment", allowed="another moment or another engine")
+    for name, moment in fault.moments.items():
+        if isinstance(moment, LogLine) and moment.process is not None and moment.process not in components:
+            message, near = f"{moment.process} does not run on {topology.name!r}", nearest(moment.process, components)
+            report(f"{path}.{name}.process", message, allowed=", ".join(sorted(components)), near=near)
+        topology.rules.check_moment(moment, f"{path}.{name}", report)
 
 
 def describe_moment(when: LogLine | MomentName) -> str:
     """Describe the moment at which a fault begins, for the end of a sentence."""
-    if isinstance(when, LogLine):
-        return f"when {when.process} logs '{when.log}'"
-    return {"election": "at an election", "snapshot-sent": "when a snapshot is sent"}[when]
+    return {"election": "at an election", "snapshot-sent": "when a snapshot is sent"}.get(str(when), f"when {when}")
 
 
 def check_node_count(fault: Fault, found: int, topology: Topology, path: str, report: Report) -> None:

@@ -200,6 +200,7 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
     def times(one: msgspec.Struct, *names: str) -> dict[str, Any]:
         return {name: scaled(getattr(one, name)) for name in names}
 
+    of_faults = ("at_s", "within_s", "after_s", "for_s", "linger_s", "every_s")
     expect, liveness, expiry = experiment.expect, experiment.liveness, experiment.certificates
     unavailability, with_virtual_ip = (
         {
@@ -230,7 +231,7 @@ def scale_times(experiment: Experiment, factor: float) -> Experiment:
         experiment,
         duration_s=scaled(experiment.duration_s),
         observe_s=scaled(experiment.observe_s),
-        faults=[msgspec.structs.replace(one, **times(one, "at_s", "for_s", "every_s")) for one in experiment.faults],
+        faults=[msgspec.structs.replace(one, **times(one, *of_faults)) for one in experiment.faults],
         steps=[msgspec.structs.replace(one, **times(one, "at_s", "after_s", "timeout_s")) for one in experiment.steps],
         certificates=expiry and msgspec.structs.replace(expiry, expire_at_s=scaled(expiry.expire_at_s)),
         expect=msgspec.structs.replace(

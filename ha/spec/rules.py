@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
-from ha.spec import expect_rules, faults, step_rules
+from ha.spec import expect_rules, faults, moments, step_rules
 from ha.spec.durations import format_duration
 from ha.spec.expect import Bound
 from ha.spec.kubernetes import front_rules
@@ -42,9 +42,11 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
     """Check schedule and expectations. `present`: the paths of all fields that the file sets."""
     report_duplicates(spec.topologies, "topologies", "topology", report)
     check_workload_fields(spec.workloads, "workloads", present, report)
+    has_chain = spec.has_chain
     for i, fault in enumerate(spec.faults):
-        _check_schedule(spec, i, fault, present, report)
+        _check_schedule(spec, i, fault, present, report, has_chain=has_chain)
         faults.check_fields(fault, f"faults[{i}]", report)
+    moments.experiment(spec, report)
     step_rules.experiment(spec, report)
     for path, bound in _bounds(spec):
         _check_bound(path, bound, report)
@@ -63,18 +65,18 @@ def experiment(spec: Experiment, present: Collection[str], report: Report) -> No
         report_duplicates(spec.liveness.core, "liveness.core", "node", report)
 
 
-def _check_schedule(spec: Experiment, i: int, fault: Fault, present: Collection[str], report: Report) -> None:
-    if fault.after_step is not None:
+def _check_schedule(
+    spec: Experiment, i: int, fault: Fault, present: Collection[str], report: Report, *, has_chain: bool
+) -> None:
+    if fault.after_step is not None or fault.follows is not None:
         return  # the load lasts until it has ended
     end = format_duration(spec.duration_s)
     if fault.at_s == 0 and fault.when is None:
         message = "found 0s" if f"faults[{i}].at" in present else "is missing"
         report(f"faults[{i}].at", message, allowed="some time after the start of the load, such as 1s; or 'when'")
-    if fault.when is not None and fault.every_s is not None:
-        report(f"faults[{i}].every", "a fault with 'when' is injected once", allowed="no 'every', or no 'when'")
     if fault.at_s >= spec.duration_s:
         report(f"faults[{i}].at", f"found {format_duration(fault.at_s)}", allowed=f"before the load ends at {end}")
-    elif fault.for_s is not None and fault.at_s + fault.for_s > spec.duration_s:
+    elif fault.for_s is not None and fault.at_s + fault.for_s > spec.duration_s and not has_chain:
         over = format_duration(fault.at_s + fault.for_s)
         report(f"faults[{i}].for", f"the fault would last until {over}", allowed=f"until the load ends at {end}")
     if fault.every_s is None or fault.fault in faults.INSTANT or fault.is_permanent:
@@ -138,6 +140,7 @@ def combination(topology: Topology, spec: Experiment, report: Report) -> None:
     front_rules.combination(topology, spec, report)
     for i, fault in enumerate(step_rules.with_stand_ins(topology, spec)):
         _check_fault(topology, fault, f"faults[{i}]", report)
+    moments.combination(topology, spec, report)
     step_rules.combination(topology, spec, report)
     topology.rules.check_experiment(spec, report)
 
@@ -238,6 +241,8 @@ def scenario(spec: Scenario | ScenarioFile, report: Report) -> None:
             report(
                 "experiment.internals", "only a simulation supports monitors and small buffers", allowed="world: sim"
             )
+    if spec.branches and isinstance(spec.experiment, Experiment) and moments.is_adaptive(spec.experiment):
+        report("branches", "the faults depend on events, and branches on times", allowed="no branches")
     for i, (earlier, later) in enumerate(pairwise(spec.branches), start=1):
         if later.at_s < earlier.at_s:
             report(f"branches[{i}].at", "a branch is earlier than the one before it", allowed="ascending times")

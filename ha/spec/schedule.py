@@ -192,6 +192,11 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return self.source == self.target and self.target.take == "all"
 
     @property
+    def moments(self) -> dict[str, Moment | MomentName]:
+        """By the name of the field."""
+        return {name: one for name, one in (("when", self.when), ("until", self.until)) if one is not None}
+
+    @property
     def counts_calls(self) -> bool:
         """Whether the syncs and renames of real programs must be intercepted to time it."""
         return is_call(self.when) or is_call(self.until)

@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from ha.spec import moments
 from ha.spec.faults import INSTANT, OF_PROCESSES
 from ha.spec.machines import spare_machines
 from ha.spec.model import Experiment, Topology
@@ -133,7 +134,7 @@ def with_stand_ins(topology: Topology, spec: Experiment) -> list[Fault]:
             target=_stand_in(topology, spec, added, fault.target),
             source=fault.source and _stand_in(topology, spec, added, fault.source),
         )
-        for fault in spec.faults
+        for fault in moments.with_stand_ins(topology, spec.faults)
     ]
 
 

@@ -24,7 +24,9 @@ if TYPE_CHECKING:
     from ha.spec import Experiment, Fault, Role, SystemSpec, TimingsPreset, Topology, Workload, parse
     from ha.spec.comparison import Comparison
     from ha.spec.custom.system import SystemRecord
+    from ha.spec.schedule import Moment
     from ha.spec.targets import Selector, Targets
+    from ha.spec.vocabulary import MomentName
 
 RULES = {"kubernetes": "ha.spec.kubernetes.rules:KubernetesRules", "custom": "ha.spec.custom.rules:CustomRules"}
 _resolve: Callable[[str], type[Rules]] = cache(resolve_name)
@@ -91,6 +93,10 @@ class Rules(ABC):
     def observed(self, role: str) -> Sequence[str]:
         """Return the components of a role that can be found down."""
         return [role]
+
+    def voter_role(self) -> str:
+        """Return the target for the nodes that elect the leader, or else for those that serve."""
+        return "all"
 
     def can_add(self, node: str) -> bool:
         """Report whether a step may add a machine of this name."""
@@ -159,6 +165,9 @@ class Rules(ABC):
 
     def check_fault(self, fault: Fault, targets: Targets, path: str, report: Report) -> None:
         """Report a fault that the nodes of its target do not support."""
+
+    def check_moment(self, moment: Moment | MomentName, path: str, report: Report) -> None:
+        """Report a moment that cannot be observed."""
 
     def check_step(self, step: Step, path: str, report: Report) -> bool:
         """Report a step that it does not support. Returns whether the target remains to be checked."""

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeAlias, runtime_checkable
 
 from ha.history import Event, Operation
-from ha.spec import Experiment, Scenario, Step, Topology
+from ha.spec import Experiment, MomentName, Scenario, Step, Topology
 from ha.system.supervisor import Supervisor
 from ha.world import Credentials, Evidence, Host, Random, World
 
@@ -106,6 +106,15 @@ class Selection(Protocol):
 
     async def select(self, select: str) -> list[str]:
         """Return the nodes that are selected now: see `ha.spec.targets`. Raises NoLeaderSeenError."""
+        ...
+
+
+@runtime_checkable
+class Watching(Protocol):
+    """A `Selection` that observes the named moments itself. Otherwise they are lines in the log of etcd."""
+
+    async def wait_moment(self, moment: MomentName, exclude: Collection[str]) -> str:
+        """Return the node on which the moment next comes."""
         ...
 
 

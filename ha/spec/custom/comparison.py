@@ -22,6 +22,8 @@ _ROUNDS = 3
 _BEFORE_S, _AFTER_S = 3.0, 4.0
 """How long the load runs before a fault, and after its end."""
 _FAULT_S_MIN = 6.0
+_UNTIL_S = 7.0
+"""What a fault counts as that lasts until a moment, and has no limit of its own."""
 
 
 def compare_systems(scenarios: Mapping[str, Scenario]) -> Comparison:
@@ -55,7 +57,8 @@ def _own_experiments(scenarios: Sequence[Scenario]) -> Iterator[tuple[str, Exper
 
 def _common_experiments(scenarios: Sequence[Scenario]) -> Iterator[tuple[str, Experiment]]:
     """Yield the failures that any system can suffer, most important first, each with a title."""
-    for_s = max([_FAULT_S_MIN, *(fault.for_s or 0.0 for one in scenarios for fault in one.experiment.faults)])
+    faults = [fault for one in scenarios for fault in one.experiment.faults]
+    for_s = max([_FAULT_S_MIN, *(fault.for_s or (_UNTIL_S if fault.until else 0.0) for fault in faults)])
     systems = [CustomRules(one.topology).fields() for one in scenarios]
 
     def row(title: str, name: FaultName, select: str, take: Literal["one", "all"] = "all") -> tuple[str, Experiment]:

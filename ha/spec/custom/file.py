@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta, field
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from ha.spec.custom.system import SystemSpec
 from ha.spec.expect import Expect
@@ -20,6 +20,8 @@ _WORKLOADS = {
     "list-append": Workload(type="list-append", clients=6, rate_per_s=50, keys=5),
 }
 """The defaults. Each has a rate, because a closed loop starves the nodes. Few keys make conflicts likely."""
+_CONFLICTING = Workload(type="list-append", clients=10, rate_per_s=1000, keys=5)
+"""Transactions conflict only if they overlap. Few systems reach this rate, so it fits no experiment with limits."""
 
 
 class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -27,7 +29,9 @@ class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 
     name: Annotated[Name, Meta(description="Name of the experiment.")] = "faults"
     claim: Annotated[str, Meta(description="What it says about the system. Default: the promises hold.")] = ""
-    duration_s: Annotated[Period, Meta(description="How long the load runs.")] = field(name="duration")
+    duration_s: Annotated[Period, Meta(description="How long the load runs, or the limit of a chain of faults.")] = (
+        field(name="duration")
+    )
     workloads: Annotated[list[Workload], Meta(description="The clients. Default: those that test the promises.")] = []
     faults: Annotated[list[Fault], Meta(description="The schedule. Empty: measure the undisturbed system.")]
     steps: Steps = []
@@ -42,9 +46,12 @@ class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 
     def on(self, system: SystemSpec) -> Experiment:
         """Return the whole experiment."""
+        workloads = default_workloads(system)
+        if not (self.expect.unavailability or self.expect.degradation or self.expect.recovery):
+            workloads = [_CONFLICTING if one.type == _CONFLICTING.type else one for one in workloads]
         implied = {
             "claim": self.claim or f"{system.name} keeps its promises: {', '.join(system.promises)}.",
-            "workloads": self.workloads or default_workloads(system),
+            "workloads": self.workloads or workloads,
         }
         return Experiment(**{**asdict(self), **implied}, topologies=[system.name])
 
@@ -56,7 +63,8 @@ class SystemFile(SystemSpec, frozen=True, forbid_unknown_fields=True, kw_only=Tr
         SystemExperiment | str | None,
         Meta(
             description="What runs without `--chaos`: the path of an Experiment relative to this file, or its fields. "
-            "Default: the leader is killed and then partitioned, in 24 s of load. Without a leader, a random node is."
+            "Default: the leader is killed and then partitioned, each until another node leads. Without a leader, a "
+            "random node is."
         ),
     ] = None
 
@@ -76,12 +84,16 @@ def default_experiment(system: SystemSpec) -> Experiment:
     target = Target(select="leader") if has_leader else Target(select=system.client_role, take="one")
     source = Target(select=CLIENTS) if len(system.node_roles) == 1 else None
     who = "its leader" if has_leader else "a node"
+    kill = Fault(fault="kill", target=target, at_s=3.0, for_s=6.0)
+    cut = Fault(
+        fault="partition", target=target, source=source, follows="end", when="recovered", after_s=1.0, for_s=7.0
+    )
+    if system.leader_role is not None and system.roles[system.leader_role].count > 1:
+        kill = replace(kill, for_s=None, until="new-leader", linger_s=1.0)
+        cut = replace(cut, for_s=None, until="new-leader", linger_s=5.0)  # its clients first wait for their timeouts
     return SystemExperiment(
         name=f"kill-and-partition-{'leader' if has_leader else 'node'}",
         claim=f"When {who} is killed and then partitioned, {system.name} is still {', '.join(system.promises)}.",
-        duration_s=24.0,
-        faults=[
-            Fault(fault="kill", target=target, at_s=3.0, for_s=6.0),
-            Fault(fault="partition", target=target, source=source, at_s=13.0, for_s=7.0),
-        ],
+        duration_s=min(90.0 + system.ready_within_s, 3600.0),
+        faults=[kill, cut],
     ).on(system)

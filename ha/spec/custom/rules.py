@@ -13,12 +13,13 @@ from ha.spec.custom.polling import LEADER_PERIOD_S, pause_s
 from ha.spec.custom.system import CLIENT_OPTIONS, CLIENT_WORKLOADS, PROMISES, SystemRecord
 from ha.spec.custom.templates import INHERITED, Scope, TemplateError, expand
 from ha.spec.faults import FAULT_KINDS
-from ha.spec.model import Experiment, LogLine, Workload
+from ha.spec.model import Experiment, Workload
 from ha.spec.problems import Problem, Report, SpecError, join_or, nearest, report_duplicates
+from ha.spec.schedule import Moment
 from ha.spec.sites import check_sites
 from ha.spec.systems import Rules
 from ha.spec.targets import Selector, is_about_leader, site_selectors
-from ha.spec.vocabulary import CLIENTS, FaultName
+from ha.spec.vocabulary import CLIENTS, FaultName, MomentName
 from ha.spec.workload_kinds import WorkloadType
 from ha.spec.workloads import single_client_limits
 
@@ -63,6 +64,9 @@ class CustomRules(Rules):
     def has_foreign_store(self) -> bool:
         return True
 
+    def voter_role(self) -> str:
+        return self.fields().leader_role or self.fields().client_role
+
     def servers(self) -> Sequence[str]:
         return self.topology.names(self.fields().client_role)
 
@@ -89,6 +93,13 @@ class CustomRules(Rules):
 
     def check_experiment(self, spec: Experiment, report: Report) -> None:
         experiment(self.fields(), spec, report)
+
+    def check_moment(self, moment: Moment | MomentName, path: str, report: Report) -> None:
+        allowed = f"started, recovered, or a line of a log, such as {{process: {self.voter_role()}, log: elected}}"
+        if moment in ("election", "snapshot-sent"):
+            report(path, f"found {moment!r}, a moment of the etcd of Kubernetes", allowed=f"new-leader, {allowed}")
+        elif moment == "new-leader" and self.fields().leader_role is None:
+            report(path, f"found {moment!r}, but no role has the probe 'leader'", allowed=allowed)
 
     def check_simulated(self, report: Report, path: str | None) -> None:
         message = f"the programs of the System {self.topology.name!r} cannot run in the simulated world"
@@ -282,9 +293,6 @@ def experiment(spec: SystemSpec, run: Experiment, report: Report) -> None:
         if fault.fault in UNSUPPORTED_FAULTS:
             message = f"{fault.fault} cannot hit a System: {UNSUPPORTED_FAULTS[fault.fault]}"
             report(f"faults[{i}].fault", message, allowed=", ".join(FAULTS))
-        if fault.when is not None and not isinstance(fault.when, LogLine):
-            allowed = f"a line of a log, such as {{process: {spec.client_role}, log: elected}}"
-            report(f"faults[{i}].when", f"found {fault.when!r}, a moment of the etcd of Kubernetes", allowed=allowed)
     for name in ("liveness", "internals"):
         if getattr(run, name):
             report(name, f"the System {spec.name!r} does not support it", allowed=f"no {name}")

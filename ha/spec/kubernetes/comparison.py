@@ -45,7 +45,7 @@ def compared_experiment(spec: Comparison, fitted: Experiment, topology: Topology
     if any(one.connection == "kept" for one in spec.workloads):
         warm_up_s = max(warm_up_s, _STARTUP_PROBE_S)
     compared = msgspec.structs.replace(
-        fitted if fitted.steps else _begin_faults_at(paced, warm_up_s),
+        fitted if fitted.steps or fitted.has_chain else _begin_faults_at(paced, warm_up_s),
         workloads=scale_rates(spec.workloads, rate_factor),
         observe_s=_OBSERVE_S * slower,
         expect=Expect(),

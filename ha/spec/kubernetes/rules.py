@@ -19,12 +19,13 @@ from ha.spec.kubernetes.engines import HOSTS, REAL_ENGINES, default_engine, engi
 from ha.spec.kubernetes.flags import check_flags, with_etcd_flags
 from ha.spec.kubernetes.targets import NODE_NAME, cluster_selectors, components
 from ha.spec.problems import Report, join_or, nearest, report_duplicates
+from ha.spec.schedule import Moment, is_call
 from ha.spec.sites import check_sites
 from ha.spec.steps import LEARNER, NEW, STEP_KINDS, Step, target_of
 from ha.spec.systems import Rules
 from ha.spec.targets import Selector, Targets
 from ha.spec.timings import Timings, nearest_preset, time_factor
-from ha.spec.vocabulary import Engine, Phase, Role, SafetyChecker, TimingsPreset
+from ha.spec.vocabulary import Engine, MomentName, Phase, Role, SafetyChecker, TimingsPreset
 from ha.spec.workload_kinds import WORKLOADS
 from ha.spec.workloads import SYSTEM_ONLY
 
@@ -78,6 +79,9 @@ class KubernetesRules(Rules):
         if role == "control-plane":
             return [one for one in OBSERVED if one != "etcd" or self.topology.etcd_role == role]
         return {"etcd": ["etcd"], "worker": ["kubelet"]}.get(role, [])
+
+    def voter_role(self) -> str:
+        return "etcd"
 
     def can_add(self, node: str) -> bool:
         return NODE_NAME.fullmatch(node) is not None
@@ -154,6 +158,16 @@ class KubernetesRules(Rules):
             check_disks(fault, [targets.nodes[name].role for name in hit], self.topology, path, report)
         check_real_engines(fault, targets, self.topology, path, report)
         operator_rules.check_fault(self.topology, fault, hit, path, report)
+
+    def check_moment(self, moment: Moment | MomentName, path: str, report: Report) -> None:
+        store = engine_of(self.topology, "etcd")
+        if moment in store.unlogged_moments:
+            report(path, f"{store.title} does not log this moment", allowed="another moment or another engine")
+        elif moment == "started":
+            allowed = "a line of a log, such as {process: kubelet, log: container started}"
+            report(path, "found 'started', but a node of Kubernetes starts several programs", allowed=allowed)
+        elif is_call(moment) and not self.has_foreign_store():
+            report(path, "only the calls of real programs are counted", allowed="another moment, or the engine etcd")
 
     def check_step(self, step: Step, path: str, report: Report) -> bool:
         if self.topology.store_alone and STEP_KINDS[step.step].needs == "control-plane":

@@ -1,0 +1,48 @@
+"""Turns the results of probes into moments: a node has started, or has become leader."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import trio
+
+_HURRIED_S = 0.015
+_HURRIED_SHARE = 0.02
+"""While a moment is awaited, probes pause for `_HURRIED_S`, or for this share of a long wait."""
+
+
+class Sightings:
+    """Since when each node has passed one kind of probe. A new process begins afresh."""
+
+    def __init__(self) -> None:
+        self.since: dict[str, float] = {}
+        self._waits: list[float] = []
+        self._waiters = trio.lowlevel.ParkingLot()
+        self._probes = trio.lowlevel.ParkingLot()
+
+    def add(self, node: str) -> None:
+        if node not in self.since:
+            self.since[node] = trio.current_time()
+            self._waiters.unpark_all()
+
+    def forget(self, node: str) -> None:
+        self.since.pop(node, None)
+
+    async def wait_next(self, nodes: Collection[str]) -> str:
+        """Return the next of these nodes that begins to pass."""
+        begun = trio.current_time()
+        self._waits.append(begun)
+        self._probes.unpark_all()
+        try:
+            while not (found := [node for node, at in self.since.items() if at >= begun and node in nodes]):
+                await self._waiters.park()
+            return found[-1]
+        finally:
+            self._waits.remove(begun)
+
+    async def pause(self, usual_s: float, *, least_s: float) -> None:
+        """Wait until the next probe is due. `least_s`: the pause that it needs even while a moment is awaited."""
+        if self._waits:
+            usual_s = min(usual_s, max(least_s, _HURRIED_S, _HURRIED_SHARE * (trio.current_time() - self._waits[-1])))
+        with trio.move_on_after(usual_s):
+            await self._probes.park()
