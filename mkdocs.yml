@@ -45,6 +45,7 @@ nav:
       - Clients and promises: systems/clients.md
       - Run the example systems: systems/example-systems.md
       - Power cuts: systems/power-cuts.md
+      - Clocks and disks: systems/clocks-and-disks.md
       - Keep your system running: systems/keep-a-system.md
       - Check a recorded history: systems/check-a-history.md
   - For all users:

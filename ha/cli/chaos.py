@@ -25,7 +25,6 @@ from ha.report.text import evidence_summary, fault_progress
 from ha.spec import Fault, Topology, rules
 from ha.spec.faults import INSTANT, crash_hint, is_crash
 from ha.system.state import SystemState
-from ha.world.real.requirements import require_faults
 
 _EVENTS: msgspec.json.Decoder[FaultEvent | ProcessRestart] = msgspec.json.Decoder(FaultEvent | ProcessRestart)
 
@@ -40,7 +39,6 @@ def chaos(arguments: argparse.Namespace) -> int:
             print("nothing to undo")
         return _report(events, as_json=arguments.json)
     fault = parse_fault(arguments, state.shape, [node.name for node in state.nodes])
-    require_faults(state.shape, [fault.fault], "chaos")
     if (lost := rules.wiped_majority(state.shape, fault)) is not None:
         show_notes(f"this {lost}. Afterwards run 'ha down' and 'ha up'")
     if is_crash(fault) and fault.for_s is not None:

@@ -18,6 +18,7 @@ from ha.spec.durations import EXAMPLES, parse_duration
 from ha.spec.problems import Problem, Problems, SpecError, nearest
 from ha.spec.schedule import FOREVER
 from ha.spec.types import describe_type, unwrap
+from ha.world.real.requirements import require_faults
 
 DURATIONS = ("for", "latency", "jitter", "offset", "timeout")
 _NUMBERS = {"bytes_per_s": float, "rate": float, "share": float, "bump_revision": int, "bytes": int}
@@ -36,6 +37,7 @@ def build_fault(options: Mapping[str, object], topology: Topology, nodes: Collec
     problems = Problems("chaos")
     rules.manual_fault(topology, fault, problems.report, nodes)
     problems.raise_any()
+    require_faults(topology, [fault.fault], "chaos", field="fault")
     return fault
 
 

@@ -178,7 +178,7 @@ def _examine(
     checked, explanation = as_claims(results, is_overloaded=busy is not None)
     down = sorted({*observed.down, *(name for one in results for name in one.down)})
     claimed = [*_steps(run), *_recovered(run, observed, down), *checked, *_served(run.scenario, observed), *limits]
-    if busy is not None or _has_half_wiped_a_disk(run):
+    if busy is not None or _has_broken_disk(run, observed) or any(_artefacts(run)):
         claimed = claims.ignore_time_limits(claimed)
     decision = _decide(standards, run, claimed, busy, repaired)
     checks = _checks(run, results, checked, explanation)
@@ -258,10 +258,20 @@ def _repair(run: RecordedRun, observed: Observed, writes: Unavailability | None)
     return repaired, list(claims.evaluate_repair(experiment.expect, repaired, span_s, writes_s))
 
 
-def _has_half_wiped_a_disk(run: RecordedRun) -> bool:
-    """No system promises to recover from that."""
+def _has_broken_disk(run: RecordedRun, observed: Observed) -> bool:
+    """No system promises to recover from half a wipe, or to serve without the nodes that refuse damaged data."""
+    if not set(observed.off).isdisjoint(node for one in run.faults if one.fault == "bit-flip" for node in one.nodes):
+        return True
     injections = (event for event in run.events if isinstance(event, FaultEvent) and event.action == "inject")
     return any(event.fault == "wipe-disk" and event.nodes and event.error for event in injections)
+
+
+def _artefacts(run: RecordedRun) -> Iterator[str]:
+    """Name the effects that a real fault would not have. They can make a correct program hang."""
+    for event in run.events:
+        for victim, seen in event.evidence.items() if isinstance(event, FaultEvent) else ():
+            if isinstance(seen, dict) and "artefact" in seen:
+                yield f"On {victim}, {seen['artefact']}."
 
 
 def _decide(
@@ -272,7 +282,7 @@ def _decide(
     if busy is not None and busy.is_distorting:
         problems.insert(0, busy.reason)
     return verdict.decide(
-        before=[*problems, *standards.unserved(run)],
+        before=[*_artefacts(run), *problems, *standards.unserved(run)],
         during=[] if experiment.missed_faults == "ignored" else list(verdict.missed(run.faults, _faults_planned(run))),
         claims=claimed,
         overload=busy.reason if busy else None,

@@ -58,8 +58,9 @@ The end of one fault never ends another, in `ha run`, `ha chaos` and the live vi
 
 ## Real processes
 
-Faults of processes and links also hit the real etcd and HAProxy. So do `slow-disk` and `disk-error`, for the real etcd.
-The other faults of disks, and those of clocks, do not: `ha` rejects them before the run.
+Faults of processes and links also hit the real etcd and HAProxy. The real etcd also takes
+[power cuts](../systems/power-cuts.md) and [faults of disks and clocks](../systems/clocks-and-disks.md), except
+`clock-rate` and a temporary `wipe-disk`. `ha` rejects the others before the run.
 
 With `network: namespaces`, a fault of links acts on the packets of every program, and the evidence is the count of
 frames on each link. On loopback the processes disturb their own connections. That does not cover a command in a Pod

@@ -172,7 +172,7 @@ FAULT_KINDS: dict[FaultName, FaultKind] = {
     ),
     "clock-offset": FaultKind(
         "makes the wall clock of a node jump, forward or back",
-        "the clock before and after, as the processes of the node read it. For real programs, the offset in their memory",
+        "the clock before and after, as the processes of the node read it or have it in their memory",
         required=("offset",),
         component=False,
         ours_only="reaches no real program of a cluster except etcd",

@@ -175,13 +175,13 @@ class Disturbances:
 
 
 def _clocks_of_programs(answers: Collection[protocol.DisturbancesSet]) -> dict[str, object]:
-    """Return the evidence from the real programs of a node, if it has any. Raises NotAttestedError."""
+    """Return the evidence from the real programs of a node, if it has any."""
     shifted = [answer.programs for answer in answers if answer.programs is not None]
-    if problem := next((one.problem for one in shifted if one.problem), None):
-        raise NotAttestedError(problem)
-    if offsets_s := [offset_s for one in shifted for offset_s in one.offsets_s]:
-        return {"programs": len(offsets_s), "clock_after": time.time() + offsets_s[0]}
-    return {"programs": 0} if shifted else {}
+    offsets_s = [offset_s for one in shifted for offset_s in one.offsets_s]
+    evidence: dict[str, object] = {"programs": len(offsets_s)} if shifted else {}
+    if offsets_s:
+        evidence["clock_after"] = time.time() + offsets_s[0]
+    return evidence | {"artefact": one.problem for one in shifted if one.problem}
 
 
 class ProcessDisturbances:

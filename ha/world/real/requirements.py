@@ -56,14 +56,14 @@ def _probe_once(check: Callable[[], str | None]) -> str | None:
     return check()
 
 
-def require_faults(topology: Topology, faults: Iterable[FaultName], path: Path | str) -> None:
+def require_faults(topology: Topology, faults: Iterable[FaultName], path: Path | str, field: str = "") -> None:
     """Raise SpecError if this machine cannot apply one of the faults to the real programs of a topology."""
     names = list(faults)
     if topology.rules.has_foreign_store() and (refusals := fault_refusals(names)):
         raise SpecError(
             Problem(
                 file=str(path),
-                field=f"faults[{i}].fault",
+                field=field or f"faults[{i}].fault",
                 message=f"{name} cannot reach a real program on this machine: {refusals[name]}",
                 allowed="other faults, or another machine; `ha doctor` lists what works here",
             )

@@ -13,7 +13,7 @@ experiment:
   faults:
     - {fault: pause, target: etcd-leader, at: 1s, for: 1s}
     - {fault: partition, target: etcd-leader, at: 3s, for: 1s}
-    - {fault: disk-full, target: {select: etcd-2, component: etcd}, at: 5s, for: 1s}
+    - {fault: wipe-disk, target: {select: etcd-2, component: etcd}, at: 5s, for: 1s}
     - {fault: clock-rate, rate: 2, target: all, at: 7s, for: 1s}
     - {fault: ring-partition, target: all, at: 9s, for: 1s}
     - {fault: delay, latency: 10ms, target: control-plane, from: {select: etcd, take: one}, at: 11s, for: 1s}

@@ -106,7 +106,7 @@ def test_a_disk_fault_is_refused_below_another_seccomp_listener(tmp_path):
     argv = [sys.executable, "-c", BELOW_LISTENER, "run", file]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 2
-    assert "seccomp" in done.stderr
+    assert all(part in done.stderr for part in (file.name, "faults[0].fault", "seccomp"))
     assert not (tmp_path / "runs").exists()
 
 

@@ -217,6 +217,27 @@ def test_exits_are_named_with_their_signal_and_fail_if_a_ready_node_repeats_them
     assert (result.verdict, "SIGSEGV" in " ".join([result.reason, *result.notes])) == (verdict, True)
 
 
+def fault_for_good(fault, node, **evidence):
+    fields = {"index": 1, "action": "inject", "attested": True, "is_permanent": True, "evidence": {node: evidence}}
+    return FaultEvent(at_s=FAULT_S, fault=fault, target=node, nodes=[node], **fields)
+
+
+@pytest.mark.parametrize(("damaged", "verdict"), [("server-2", "pass"), ("server-3", "fail")])
+def test_only_the_node_with_the_damaged_disk_may_keep_exiting(damaged, verdict):
+    events = [fault_for_good("bit-flip", damaged)]
+    for at_s in (LOAD_S - 0.5, LOAD_S):
+        events.append(NodeReady(at_s=at_s - 0.1, node="server-2", ready=True))
+        events.append(ComponentExit(at_s=at_s, node="server-2", process="server", pid=1, code=None, signal=6))
+    result = run(Refusing([]), "durable", events=events).result
+    assert (result.verdict, "SIGABRT" in " ".join([result.reason, *result.notes])) == (verdict, True)
+
+
+@pytest.mark.parametrize(("evidence", "verdict"), [({"artefact": "a timer"}, "inconclusive"), ({}, "fail")])
+def test_a_hang_proves_nothing_if_a_deadline_was_not_shifted(evidence, verdict):
+    events = [fault_for_good("clock-offset", "server-3", **evidence)]
+    assert run(Refusing(["server-3"]), "durable", events=events).result.verdict == verdict
+
+
 def test_readiness_that_keeps_getting_lost_is_no_recovery():
     events = [
         PhaseEvent(at_s=0, phase="recovery"),

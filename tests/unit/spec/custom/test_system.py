@@ -225,7 +225,7 @@ def test_the_faults_that_a_system_takes(write) -> None:
         problems = Problems("")
         rules.manual_fault(topology, Fault(fault=name, target=Target(select="leader")), problems.report)
         refused |= {name for problem in problems.found if problem.field == "fault"}
-    assert refused == {"disk-full", "bit-flip", "torn-write", "clock-offset", "clock-rate"}
+    assert refused == {"clock-rate"}
 
 
 @pytest.mark.parametrize(

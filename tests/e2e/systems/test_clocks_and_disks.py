@@ -1,0 +1,101 @@
+"""clock-offset, disk-full and bit-flip reach an unmodified program."""
+
+import errno
+import json
+import shutil
+import subprocess
+import sys
+import time
+
+import pytest
+
+from ha.chaos.actions import KillAction
+from ha.chaos.targets import Victim
+from ha.system import NotReadyError
+from ha.world import BitFlip, ClockOffset, DiskError, DiskFull
+from ha.world.real import vdso
+from ha.world.real.requirements import fault_refusals
+from tests.e2e.systems.test_own_system import running_system, until
+from tests.e2e.world.in_fabric import require_namespaces
+
+SERVER = {"command": [sys.executable, "-S", "{here}/clock_and_disk.py"], "ready": {"tcp": 8000}}
+CAREFUL = "test -e a || echo ok >a; while grep -qx ok a && echo >>b && sync b; do sleep 0.02; done; exit 1"
+
+
+@pytest.fixture(autouse=True)
+def _machine():
+    require_namespaces()
+    if refusals := fault_refusals():
+        pytest.skip(str(refusals))
+
+
+async def call(lab, function):
+    return json.loads((await lab.request("PUT", function.encode())).body)
+
+
+async def assert_offset(lab, offset_s):
+    steady_s, before_s = time.monotonic(), time.time()
+    monotonic_s, *walls_s = await call(lab, "clocks")
+    assert steady_s <= monotonic_s <= time.monotonic()
+    assert all(before_s - 2 <= one - offset_s <= time.time() for one in walls_s), walls_s
+    assert await call(lab, "waits") == [True] * 4
+
+
+async def test_the_clock_jumps_and_deadlines_keep_their_length(tmp_path):
+    ahead, behind = ClockOffset("server-1", 3600), ClockOffset("server-1", -7200)
+    async with running_system(tmp_path, SERVER) as lab:
+        assert (await lab.world.impose(ahead))["programs"] == 1
+        await assert_offset(lab, 3600)
+        await lab.world.impose(behind)
+        kill = KillAction(Victim("server-1", None))
+        await kill.inject(lab.supervisor)
+        await kill.undo(lab.supervisor)
+        await lab.wait_ready()
+        await assert_offset(lab, -3600)
+        assert "artefact" not in await lab.world.lift(behind)
+        assert await call(lab, "posix_timer") == 0
+        assert "timer_settime" in (await lab.world.lift(ahead))["artefact"]
+        await assert_offset(lab, 0)
+
+
+async def test_a_full_disk_refuses_only_the_writes_to_the_data(tmp_path):
+    async with running_system(tmp_path, SERVER) as lab:
+        await lab.world.impose(full := DiskFull("server-1"))
+        assert await call(lab, "write") == errno.ENOSPC
+        assert (lab.data / "journal").read_bytes() == b""
+        assert (await lab.world.lift(full))["refused"] >= 1
+        assert await call(lab, "write") == 0
+
+
+CAREFUL_ROLE = {"command": ["sh", "-c", CAREFUL], "ready": {"command": ["test", "-e", "b"]}, "restart": "never"}
+
+
+async def test_a_program_may_exit_on_a_bad_disk_whatever_its_restart_policy_is(tmp_path):
+    async with running_system(tmp_path, CAREFUL_ROLE) as lab:
+        for fault in (DiskFull("server-1"), DiskError("server-1")):
+            exits = lab.exits()
+            await lab.supervisor.impose(fault)
+            await until(lambda exits=exits: lab.exits() != exits)
+            await lab.supervisor.lift(fault)
+        await lab.supervisor.impose(flip := BitFlip("server-1", files="a"))
+        await until(lambda: not lab.supervisor.is_on("server-1"))
+        assert (await lab.supervisor.lift(flip))["bit"] == "repaired"
+        assert lab.supervisor.is_on("server-1")
+        await lab.wait_ready()
+
+
+async def test_the_same_exit_on_a_sound_disk_is_final(tmp_path):
+    async with running_system(tmp_path, CAREFUL_ROLE) as lab:
+        (lab.data / "a").unlink()
+        await until(lab.exits)
+        with pytest.raises(NotReadyError, match="restart: never"):
+            await lab.wait_ready()
+
+
+@pytest.mark.skipif(not shutil.which("as"), reason="needs binutils")
+def test_the_bytes_of_the_stub_match_their_source(tmp_path):
+    lines = [line.partition(" | ")[2] for line in vdso.LISTING.splitlines()]
+    source = "\n".join([".intel_syntax noprefix", *lines, f".org {vdso.OFFSET_AT}", "offset_ns:\n"])
+    subprocess.run(["as", "-o", "stub"], input=source.encode(), cwd=tmp_path, check=True)
+    subprocess.run(["objcopy", "-O", "binary", "-j", ".text", "stub"], cwd=tmp_path, check=True)
+    assert (tmp_path / "stub").read_bytes() == vdso.assemble()[0].ljust(vdso.OFFSET_AT, b"\0")
