@@ -338,6 +338,8 @@ def restarts(found: Sequence[Restart]) -> str:
 
 _PLACES = ("byte", "bit")
 """Keys whose number is a position, not a count."""
+_COUNTED = ("connections_reset", "syncs_held", "bytes_lost", *_PLACES)
+"""Numbers of an injection that the summary shows."""
 _VICTIMS_SHOWN = 3
 _CAMEL_CASE = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
@@ -364,15 +366,17 @@ def _victim_summary(seen: object, ended: object) -> str:
     for key, value in seen.items():
         if _is_disturbance(value):
             parts.append(_disturbance(value))
-        elif _is_collection(value):
+        elif key == "limits":
+            parts += value
+        elif _is_collection(value) and key != "files":  # only the largest losses are listed, so do not count them
             parts.append(f"{next(iter(value))} {key}" if len(value) == 1 else f"{len(value)} {key}")
-        elif key == "connections_reset":
+        elif key in _COUNTED:
             parts.append(_counter(key, value))
         elif isinstance(value, str):
             parts.append(value if key == "signal" else f"{key} {value}")
     counters = ended if isinstance(ended, dict) else {}
     parts += [_counter(name, n) for name, n in counters.items() if isinstance(n, int) and n and name != "process_group"]
-    return ", ".join(parts) or "attested"
+    return ", ".join(dict.fromkeys(parts)) or "attested"
 
 
 def _counter(name: str, number: int) -> str:
@@ -402,7 +406,7 @@ def _setting(name: str, value: float) -> str:
     return f"{name} {value:g}"
 
 
-def evidence_details(value: object) -> str:
+def evidence_details(value: object, *, are_names: bool = False) -> str:
     """All evidence of one victim: ``signal SIGKILL; exited: etcd 4713, kubelet 4711``."""
     if _is_disturbance(value):
         links = value.get("links")
@@ -411,9 +415,10 @@ def evidence_details(value: object) -> str:
         return ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
     if not any(map(_is_collection, value.values())):
         return ", ".join(f"{key} {item}" for key, item in value.items())
-    shown = ((str(key).replace("_", " "), item) for key, item in value.items())
+    shown = ((key if are_names else key.replace("_", " "), item) for key, item in value.items() if item not in ([], {}))
     return "; ".join(
-        f"{key}: {evidence_details(item)}" if _is_collection(item) else f"{key} {item}" for key, item in shown
+        f"{key}: {evidence_details(item, are_names=key == 'files')}" if _is_collection(item) else f"{key} {item}"
+        for key, item in shown
     )
 
 

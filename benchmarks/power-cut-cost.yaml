@@ -1,0 +1,14 @@
+apiVersion: ha/v1
+kind: Benchmark
+name: power-cut-cost
+question: How many of its writes per second does the real etcd keep while it is ready for a power cut?
+measure: store-throughput
+ours: intercepted
+topology: etcd-3
+timings: upstream
+rounds: 5
+duration: 1s
+cases:
+  - {operation: put, clients: 1, at_least: 0.9}
+  - {operation: put, clients: 16, at_least: 0.9}
+  - {operation: put, clients: 256, at_least: 0.9}

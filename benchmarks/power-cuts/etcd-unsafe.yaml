@@ -1,0 +1,20 @@
+apiVersion: ha/v1
+kind: System
+name: etcd-unsafe
+roles:
+  member:
+    count: 3
+    command:
+      - etcd
+      - --unsafe-no-fsync=true
+      - --name={node}
+      - --listen-client-urls=http://{address}:2379
+      - --advertise-client-urls=http://{address}:2379
+      - --listen-peer-urls=http://{address}:2380
+      - --initial-advertise-peer-urls=http://{address}:2380
+      - --initial-cluster={peers|{node}=http://{address}:2380}
+    ready: {http: 2379/health}
+    leader: {http: 2379/metrics, contains: etcd_server_is_leader 1}
+client: {type: etcd}
+promises: [durable]
+ready_within: 30s

@@ -1,0 +1,18 @@
+apiVersion: ha/v1
+kind: System
+name: nats-unsafe
+roles:
+  server:
+    count: 3
+    command: [nats-server, --config, nats.conf]
+    files:
+      nats.conf: |
+        server_name: {node}
+        http: 8222
+        jetstream { store_dir: "{data}" }
+        cluster { name: main, listen: "{address}:6222", routes: [{others|"nats://{address}:6222"}] }
+    ready: {http: 8222/healthz}
+    leader: {http: 8222/jsz, pointer: /meta_cluster/leader, equals: "{node}"}
+client: {type: nats}
+promises: [durable]
+ready_within: 30s

@@ -1,0 +1,14 @@
+apiVersion: ha/v1
+kind: System
+name: postgresql-unsafe
+roles:
+  server:
+    env: {PATH: "/usr/lib/postgresql/17/bin:/usr/lib/postgresql/15/bin:${PATH}"}
+    files: {hba.conf: host all all all trust}
+    setup: [initdb, --username=postgres, --wal-segsize=1, --no-sync, db]
+    command: [postgres, -D, db, -h, "{address}", -k, "{data}", "--hba_file={data}/hba.conf", --fsync=off]
+    ready: {command: [pg_isready, -U, postgres, -h, "{address}"]}
+    stop_signal: SIGINT # does not wait for clients
+client: {type: postgresql}
+promises: [durable]
+ready_within: 30s
