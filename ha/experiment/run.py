@@ -49,7 +49,7 @@ _WITHOUT_QUORUM_S = 15.0
 """The recovery of a system that cannot recover. Its components get this long to notice that."""
 _AT_ONCE_S = 0.5
 _LEAD_IN_MAX_S = 10.0
-_LEAD_OUT_S, _LEAD_OUT_MAX_S = 0.5, 10.0
+_LEAD_OUT_S, _LEAD_OUT_MAX_S = 1.0, 10.0
 
 
 class OpenWorld(Protocol):

@@ -42,7 +42,7 @@ class Custom(LivePresentation):
 
     def workloads(self, topology: Topology) -> list[Workload]:
         assert topology.system is not None
-        return default_workloads(topology.system)
+        return default_workloads(topology.system, is_light=True)
 
     def client_timeout_s(self, topology: Topology) -> float:
         assert topology.system is not None

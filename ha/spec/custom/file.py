@@ -46,12 +46,10 @@ class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 
     def on(self, system: SystemSpec) -> Experiment:
         """Return the whole experiment."""
-        workloads = default_workloads(system)
-        if not (self.expect.unavailability or self.expect.degradation or self.expect.recovery):
-            workloads = [_CONFLICTING if one.type == _CONFLICTING.type else one for one in workloads]
+        has_limits = bool(self.expect.unavailability or self.expect.degradation or self.expect.recovery)
         implied = {
             "claim": self.claim or f"{system.name} keeps its promises: {', '.join(system.promises)}.",
-            "workloads": self.workloads or workloads,
+            "workloads": self.workloads or default_workloads(system, is_light=has_limits),
         }
         return Experiment(**{**asdict(self), **implied}, topologies=[system.name])
 
@@ -73,9 +71,10 @@ class SystemFile(SystemSpec, frozen=True, forbid_unknown_fields=True, kw_only=Tr
         return SystemSpec(**{name: getattr(self, name) for name in SystemSpec.__struct_fields__})
 
 
-def default_workloads(system: SystemSpec) -> list[Workload]:
-    """Return the workloads that test the promises."""
-    return [_WORKLOADS[type_] for type_ in system.workload_types]
+def default_workloads(system: SystemSpec, *, is_light: bool = False) -> list[Workload]:
+    """Return the workloads that test the promises. `is_light`: the system must be able to keep up with them."""
+    workloads = _WORKLOADS if is_light else {**_WORKLOADS, _CONFLICTING.type: _CONFLICTING}
+    return [workloads[type_] for type_ in system.workload_types]
 
 
 def default_experiment(system: SystemSpec) -> Experiment:

@@ -9,7 +9,7 @@ from rich.cells import cell_len
 from ha.history import ComponentExit
 from ha.history.result import Claim, Degradation, DegradedWindow, Window
 from ha.report import page, terminal
-from ha.report.conclusion import conclusion
+from ha.report.conclusion import caveats, conclusion
 from tests.unit.report.repair_sample import repaired
 from tests.unit.report.sample import KILL_S, sample
 from tests.unit.report.system_sample import system_run
@@ -58,6 +58,16 @@ def test_every_summary_has_all_caveats(verdict):
     for shown in views(run):
         assert [words for words in (*notes, BUSY, "pause, power cut") if words not in shown] == []
     assert max(map(len, terminal.summary(run).plain.splitlines())) <= terminal.COLUMNS
+
+
+@pytest.mark.parametrize(
+    ("promise", "untried", "notes"),
+    [("durable", "power cut", 1), ("durable", "pause", 0), ("linearizable", "power cut", 0)],
+)
+def test_a_pass_of_durable_without_a_power_cut_has_a_note(promise, untried, notes):
+    system = replace(SYSTEM.result.system, promises=[promise])
+    run = changed(SYSTEM, verdict="pass", notes=[], system=system, untried_faults=[untried])
+    assert len(caveats(run.result).get("note", [])) == notes
 
 
 def test_the_cost_of_a_busy_machine_is_not_blamed_on_the_fault_or_the_repair():
