@@ -57,7 +57,6 @@ class ClockShift:
         self._polls: list[tuple[float, Call, Handler]] = []
         """A heap of the held calls."""
         self._problem = ""
-        self._lock = threading.Lock()
         listener.ticks.append(self._poll_due)
         for name, handler, bits in (
             ("arch_prctl", self._patch, {}),
@@ -82,11 +81,18 @@ class ClockShift:
         offsets_s = []
         for pid in {self._root, *descendants(self._root)} - {os.getpid()}:
             try:
-                with self._lock, suppress(*_GONE):
-                    offsets_s.append(vdso.shift(pid, self._offset_s))
+                with suppress(*_GONE):
+                    offsets_s.append(self._shift(pid))
             except OSError as error:
                 self._note(pid, error)
         return [one for one in offsets_s if one is not None]  # the others are within execve(2)
+
+    def _shift(self, pid: int) -> float | None:
+        """Repeat if another jump came between. A lock would deadlock: the caller's writes may need the listener."""
+        while True:
+            found_s = vdso.shift(pid, offset_s := self._offset_s)
+            if offset_s == self._offset_s:
+                return found_s
 
     def _note(self, pid: int, error: OSError) -> None:
         with suppress(*_GONE):
@@ -109,10 +115,9 @@ class ClockShift:
         return self._polls[0][0] - time.monotonic() if self._polls else None
 
     def _patch(self, call: Call) -> bool:
-        with self._lock:
-            vdso.patch(call.pid)
-            if self._offset_s:
-                vdso.shift(call.pid, self._offset_s)
+        vdso.patch(call.pid)
+        if self._offset_s:
+            self._shift(call.pid)
         return False
 
     def _wait(self, call: Call) -> bool:

@@ -82,7 +82,7 @@ class Disturbances:
                 raise NotAttestedError(f"no process on {disturbance.node} reads its clock")
             evidence["clock_after"] = time.time() + answers[0].clock_offset_s
             evidence |= _clocks_of_programs(answers)
-            if evidence.get("programs") == 0:  # they are still starting
+            if evidence.get("shifted") == 0:  # they are still starting
                 self._unseen.add(active.number)
         elif isinstance(disturbance, LinkDisturbance):
             evidence["connections"] = sum(answer.connections[active.number] for answer in answers)
@@ -99,7 +99,7 @@ class Disturbances:
             clock = self._clock(disturbance.node)
             evidence["clock_before"] = self._change_clock(disturbance, clock.lift)
             seen = _clocks_of_programs((await self._apply([disturbance.node])).processes.values())
-            if active.number in self._unseen and not seen.get("programs"):
+            if active.number in self._unseen and not seen.get("shifted"):
                 raise NotAttestedError(f"undone, but no program on {disturbance.node} was seen with the wrong clock")
             return evidence | {"clock_after": time.time() + clock.offset_s} | seen
         effects = (await self._apply(affected_nodes(disturbance), lifted=active.number)).effects
@@ -178,10 +178,12 @@ def _clocks_of_programs(answers: Collection[protocol.DisturbancesSet]) -> dict[s
     """Return the evidence from the real programs of a node, if it has any."""
     shifted = [answer.programs for answer in answers if answer.programs is not None]
     offsets_s = [offset_s for one in shifted for offset_s in one.offsets_s]
-    evidence: dict[str, object] = {"programs": len(offsets_s)} if shifted else {}
+    evidence: dict[str, object] = {"shifted": len(offsets_s)} if shifted else {}
     if offsets_s:
         evidence["clock_after"] = time.time() + offsets_s[0]
-    return evidence | {"artefact": one.problem for one in shifted if one.problem}
+    if problems := [one.problem for one in shifted if one.problem]:
+        evidence["artefact"] = problems[0]
+    return evidence
 
 
 class ProcessDisturbances:

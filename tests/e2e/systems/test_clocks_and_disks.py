@@ -44,7 +44,7 @@ async def assert_offset(lab, offset_s):
 async def test_the_clock_jumps_and_deadlines_keep_their_length(tmp_path):
     ahead, behind = ClockOffset("server-1", 3600), ClockOffset("server-1", -7200)
     async with running_system(tmp_path, SERVER) as lab:
-        assert (await lab.world.impose(ahead))["programs"] == 1
+        assert (await lab.world.impose(ahead))["shifted"] == 1
         await assert_offset(lab, 3600)
         await lab.world.impose(behind)
         kill = KillAction(Victim("server-1", None))
@@ -56,6 +56,16 @@ async def test_the_clock_jumps_and_deadlines_keep_their_length(tmp_path):
         assert await call(lab, "posix_timer") == 0
         assert "timer_settime" in (await lab.world.lift(ahead))["artefact"]
         await assert_offset(lab, 0)
+
+
+async def test_the_clock_jumps_while_programs_start(tmp_path):
+    role = {"command": ["sh", "-c", "while date >now; do :; done"], "ready": {"command": ["test", "-e", "now"]}}
+    async with running_system(tmp_path, role) as lab:
+        for change in (lab.world.impose, lab.world.lift) * 20:
+            evidence = await change(ClockOffset("server-1", 3600))
+            assert evidence["shifted"] >= 1
+            assert "artefact" not in evidence
+        assert not lab.exits()
 
 
 async def test_a_full_disk_refuses_only_the_writes_to_the_data(tmp_path):
