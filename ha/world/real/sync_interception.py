@@ -93,6 +93,7 @@ class DiskCalls:
         match message := receive(self._supervisor)[0]:
             case Message("watch"):
                 self._watched = message.words
+                self._ledger.expect_held_sync(is_expected="sync" in self._watched)
             case Message("release"):
                 self._delay(self._reached.pop(message.call_id))
             case Message("sync"):

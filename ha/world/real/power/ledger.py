@@ -37,7 +37,7 @@ _QUEUES = {"io_setup": "AIO", "io_uring_setup": "io_uring"}
 CALLS = SYNCS | _OPENS | {name: {} for name in (*RENAMES, *_OTHER_NAMES, *_QUEUES, "truncate", "ftruncate")}
 CALLS["pwritev2"] = {5: _RWF_SYNCS}
 _COPY_BYTES, _COPIES_BYTES = 4 << 20, 64 << 20
-"""The limits of one copy and of all, before the stall."""
+"""The limits before the stall: of one copy, and of all copies without their first chunks."""
 _STALL_COPY_BYTES = 256 << 20
 _COPY_SHARE = 0.005
 """Of the time, for the copies of a file with more than one chunk."""
@@ -66,7 +66,7 @@ class Ledger:
         self._creating: dict[int, tuple[str, int]] = {}
         """By thread: the path and flags of an open that may not have executed yet."""
         self._names: list[NewName] = []
-        self._may_have_unlinked = self._has_synchronous_writes = False
+        self._copies_always = self._may_have_unlinked = self._has_synchronous_writes = False
         self._limits: dict[str, str] = {}
         self.unseen_syncs = ""
         """Why the program can sync without an intercepted call."""
@@ -98,7 +98,7 @@ class Ledger:
         elif call.name in _QUEUES:
             self.unseen_syncs = f"it uses {_QUEUES[call.name]}, whose syncs ha cannot see"
         elif call.name == "pwritev2":
-            self._track(os.path.realpath(_descriptor(call)), os.O_DSYNC)
+            self._track(_resolve(_descriptor(call)), os.O_DSYNC)
         elif call.name in ("truncate", "ftruncate"):
             for file in self._targets(call):
                 self._truncate(file, call.arguments[1])
@@ -130,7 +130,7 @@ class Ledger:
             if call.name in RENAMES:
                 return display(_renamed(call)[1], self._directory)
             if call.name in ("fsync", "fdatasync"):
-                return display(os.path.realpath(_descriptor(call)), self._directory)
+                return display(_resolve(_descriptor(call)), self._directory)
         return ""
 
     # --- opening and renaming
@@ -142,7 +142,7 @@ class Ledger:
             flags = int.from_bytes(_memory(call, flags)[:8], "little")
         if not flags & _WRITES:
             return
-        path = os.path.realpath(_path(call, position, is_at=bool(position)))
+        path = _resolve(_path(call, position, is_at=bool(position)))
         if not os.path.lexists(path):
             if flags & os.O_CREAT:
                 self._creating[call.pid] = path, flags
@@ -212,9 +212,9 @@ class Ledger:
         synced.chunks = synced.truncated_to = None
         if synced.size <= CHUNK_BYTES:
             _copy(file, _COPY_BYTES)
-        elif time.monotonic() >= file.next_copy_s:
+        elif self._copies_always or time.monotonic() >= file.next_copy_s:
             start_s = time.thread_time()
-            copied = sum(len(chunk) for one in self._files.values() for chunk in (one.synced.chunks or {}).values())
+            copied = CHUNK_BYTES * sum(len(one.synced.chunks) - 1 for one in self._files.values() if one.synced.chunks)
             _copy(file, min(_COPY_BYTES, _COPIES_BYTES - copied))
             file.next_copy_s = time.monotonic() + (time.thread_time() - start_s) / _COPY_SHARE
 
@@ -250,8 +250,13 @@ class Ledger:
             file.next_copy_s = 0.0
             self._sync(file)
 
+    def expect_held_sync(self, *, is_expected: bool) -> None:
+        """Keep copies of busy files too. The stall would copy them with the data that the held sync covers."""
+        self._copies_always = is_expected
+        for file in self._files.values() if is_expected else ():
+            _copy(file, _COPY_BYTES)
+
     def begin_stall(self) -> None:
-        self._forget_unlinked()
         for file in self._files.values():
             if not _copy(file, _STALL_COPY_BYTES):
                 self._limits["large"] = "a file was too large or too busy to copy, so it lost only appended data"
@@ -270,7 +275,7 @@ class Ledger:
         elif not self._files:
             limits.append("the program had written no file in its data directory")
         has_commits = self.unseen_syncs or self._has_synchronous_writes or len(files) < len(self._files)
-        synced = [(inode, file.synced) for inode, file in files.items()]
+        synced = [(inode, file.synced) for inode, file in files.items() if _may_differ(file)]
         names = [] if has_commits else self._names
         return Durable(os.fsencode(self._directory), synced, names, bool(self.unseen_syncs), limits)
 
@@ -294,6 +299,12 @@ def _copy(file: _File, limit_bytes: int) -> bool:
     file.synced.size = min(file.synced.size, os.fstat(file.fd).st_size)  # a truncation may have been under way
     file.synced.chunks = chunks
     return True
+
+
+def _may_differ(file: _File) -> bool:
+    content, synced = os.pread(file.fd, CHUNK_BYTES + 1, 0), file.synced
+    is_same = len(content) == synced.size and synced.chunks == ({0: content} if content else {})
+    return not is_same or synced.truncated_to is not None or bool(synced.unwritten)
 
 
 def _forgive_exit(file: _File) -> None:
@@ -324,11 +335,18 @@ def _path(call: Call, position: int, *, is_at: bool = False) -> str:
     return f"{_descriptor(call, position - 1)}/{path}" if is_at else f"{process}/cwd/{path}"
 
 
+def _resolve(path: str) -> str:
+    """Like `os.path.realpath`, but much faster for a file that exists. PostgreSQL opens a thousand at its start."""
+    with suppress(OSError), closing_fd(os.open(path, os.O_PATH)) as fd:
+        return os.readlink(f"/proc/self/fd/{fd}")  # noqa: PTH115
+    return os.path.realpath(path)
+
+
 def _renamed(call: Call) -> list[str]:
     """Return source and target. A rename does not follow a link at the end of a path."""
     is_at = call.name != "rename"
     paths = [os.path.split(_path(call, position, is_at=is_at)) for position in ((1, 3) if is_at else (0, 1))]
-    return [f"{os.path.realpath(folder)}/{name}" for folder, name in paths]
+    return [f"{_resolve(folder)}/{name}" for folder, name in paths]
 
 
 def _mapped_inodes(call: Call) -> set[int]:
