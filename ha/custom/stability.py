@@ -22,6 +22,7 @@ from ha.custom.workloads.service import STABLE_S
 from ha.experiment.judge import fault_records
 from ha.history import ComponentExit, Event, FaultEvent, NodeReady, PhaseEvent, StepBegin
 from ha.history.result import FaultRecord, NodeRecord
+from ha.spec.faults import INSTANT
 
 _FLAPS = 3
 _OF_DISKS = ("disk-full", "disk-error", "bit-flip")
@@ -92,6 +93,13 @@ class Stability:
 
     def is_undisturbed(self) -> bool:
         return not any(isinstance(event, FaultEvent | StepBegin) for event in self.events)
+
+    def calm_since_s(self) -> float:
+        """Return when the last fault ended, or inf while one is yet to be undone."""
+        latest = {event.index: event for event in self.events if isinstance(event, FaultEvent) and event.nodes}.values()
+        if any(one.action == "inject" and not one.is_permanent and one.fault not in INSTANT for one in latest):
+            return inf
+        return max((one.at_s for one in latest), default=-inf)
 
     def is_unstable(self) -> bool:
         """Report whether only more time can show that the nodes stay up."""

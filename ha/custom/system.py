@@ -86,6 +86,7 @@ class RunningSystem:
             self._counts_lateness,
             is_on=self._nodes.is_on,
             is_undisturbed=self._stability.is_undisturbed,
+            calm_since_s=self._stability.calm_since_s,
             is_unstable=self._stability.is_unstable,
         )
         return workloads.driver(context, deployment)

@@ -19,7 +19,8 @@ roles:
       - --initial-advertise-peer-urls=http://{address}:2380
       - --initial-cluster={peers|{node}=http://{address}:2380}
     ready: {http: 2379/health}
-    leader: {http: 2379/metrics, contains: etcd_server_is_leader 1}
+    # /metrics has `etcd_server_is_leader 1`, but costs a member ten times as much.
+    leader: {http: 2379/debug/vars, pointer: /raft.status/raftState, equals: StateLeader}
 
 # With `options: {reads: serializable}`, a member answers from its own data, and the run finds a stale read.
 client: {type: etcd}

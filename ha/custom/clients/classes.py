@@ -17,7 +17,6 @@ from pathlib import Path
 
 from ha.spec.custom.system import PROMISES, SystemSpec
 from ha.spec.problems import Problem, SpecError
-from ha.world.real.python_packages import install_command
 
 _BUILT_IN: Mapping[str, tuple[str, str | None]] = {
     "http": ("HttpClient", None),
@@ -117,6 +116,8 @@ def server_command(system: SystemSpec, *arguments: str) -> tuple[list[str], dict
 
 def check_client(system: SystemSpec, file: Path | str) -> None:
     """Raises SpecError if the client cannot test the promises on this machine. It runs the user's module."""
+    from ha.world.real.python_packages import install_command  # noqa: PLC0415  (each client would load trio)
+
     name = system.client.type
     if name in _BUILT_IN:
         library = _BUILT_IN[name][1]

@@ -22,7 +22,7 @@ class Response(msgspec.Struct, frozen=True):
     value: Any = None
     error: str | None = None
     is_reusable: bool = False
-    """After an unknown outcome: the client has no state, so a new one would only cost a process."""
+    """After an unknown outcome or a failed `OPEN`: the client has no state, so a new one would only cost a process."""
 
 
 def encode(message: Call | Response) -> bytes:

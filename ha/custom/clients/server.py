@@ -9,6 +9,7 @@ give this guarantee, because Python cannot stop one. Standard output is the log,
 from __future__ import annotations
 
 import asyncio
+import gc
 import inspect
 import os
 import select
@@ -32,6 +33,8 @@ _ERROR_CHARACTERS = 300
 _VALUE_CHARACTERS = 256
 """Every value that a workload writes is shorter. So a longer one is wrong, whether it is cut or not."""
 _ITEMS_MAX = 10_000_000
+_REOPENED = ("etcd", "redis", "postgresql")
+"""These clients leave no thread behind if they cannot connect. So the next attempt needs no new process."""
 
 
 class _Instance:
@@ -43,17 +46,18 @@ class _Instance:
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def respond(self, call: Call) -> Response:
+        may_reopen = call.method == OPEN and self._name in _REOPENED
         try:
             return Response("ok", self._perform(call))
         except ConflictError as error:
             return Response("fail", error=f"{CONFLICT}: {_one_line(error)}")
         except DefiniteError as error:
-            return Response("fail", error=f"refused: {_one_line(error)}")
+            return Response("fail", error=f"refused: {_one_line(error)}", is_reusable=may_reopen)
         except Exception as error:  # noqa: BLE001  (any other exception is an unknown outcome)
             text = f"{type(error).__name__}: {_one_line(error)}"
             is_expected = ":" not in self._name or isinstance(error, OSError)
             sys.stderr.write(f"{call.method}: {text}\n" if is_expected else traceback.format_exc())
-            return Response("info", error=text, is_reusable=self._name == "http")
+            return Response("info", error=text, is_reusable=may_reopen or self._name == "http")
 
     def _perform(self, call: Call) -> object:
         if call.method == OPEN:
@@ -162,6 +166,7 @@ def _serve(name: str, here: str, address: str, port: int, *, preload: bool) -> N
         if threading.active_count() > 1:  # a fork would lose these threads
             os.execv(sys.executable, [*sys.orig_argv, "no-preload"])  # noqa: S606  (this very command)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps the clients
+    gc.freeze()  # or a collection in a client copies every page
     listener = socket.create_server((address, port), backlog=1024)
     while True:
         connection, (peer, _) = listener.accept()

@@ -45,19 +45,22 @@ class _Streak:
 
     A node that fails one request in ten has 16 successes in a row now and then. So each relapse doubles the number,
     unless the node also had relapses before any fault. For a slow node, 16 that took `STABLE_S` are enough.
+    Two failures are a relapse only if no fault was in force from the first to the second.
     """
 
     def __init__(self) -> None:
         self._successes = 0
         self._needed = 0
         self._was_flaky = False
+        self._failed_s = inf
 
     def succeed(self) -> None:
         self._successes += 1
 
-    def fail(self, *, is_undisturbed: bool) -> None:
-        if self._needed and 0 < self._successes < _STREAK_MAX:
-            self._was_flaky |= is_undisturbed
+    def fail(self, sent_s: float, deployment: Deployment) -> None:
+        first_s, self._failed_s = min(self._failed_s, sent_s), sent_s
+        if self._needed and 0 < self._successes < _STREAK_MAX and first_s > deployment.calm_since_s():
+            self._was_flaky |= deployment.is_undisturbed()
             if not self._was_flaky:
                 self._needed = min(2 * self._needed, _STREAK_MAX)
         self._needed = max(self._needed, _STREAK_AFTER_FAILURE)
@@ -102,7 +105,7 @@ class Service:
         group = group_of(operation)
         successes = self._successes[group]
         if is_failed(operation):
-            self._streaks[group, node].fail(is_undisturbed=self._deployment.is_undisturbed())
+            self._streaks[group, node].fail(operation.invoked_s, self._deployment)
             successes.clear()
             return
         self._streaks[group, node].succeed()
@@ -156,7 +159,7 @@ class Service:
                     errors[session.node] = error
                     return
                 if not error.startswith(CONFLICT):  # as between the requests to different nodes
-                    streak.fail(is_undisturbed=self._deployment.is_undisturbed())
+                    streak.fail(self._context.recorder.now_s(), self._deployment)
                     since_s = trio.current_time()
                 await backoff.pause()
             serving.append(session.node)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from math import inf
 from typing import NamedTuple, get_args
 
 import msgspec
@@ -41,6 +42,7 @@ class Deployment(NamedTuple):
     is_on: Callable[[str], bool] = lambda _node: True
     is_undisturbed: Callable[[], bool] = lambda: False
     is_unstable: Callable[[], bool] = lambda: False
+    calm_since_s: Callable[[], float] = lambda: -inf
 
     @property
     def server(self) -> Address:
@@ -119,12 +121,15 @@ class Session:
         self._target = _target(deployment, self.node, timeout_s)
         self._server, self._net = deployment.server, host.net
         self._stream: Stream | None = None
+        self._is_open = False
 
     async def connect(self, timeout_s: float) -> Response:
         """Start a client. After a failure, the next call tries again."""
         opened = await self._exchange(Call(OPEN, (self._target,)), timeout_s)
-        if opened.outcome != "ok":
-            await self.kill()
+        self._is_open = opened.outcome == "ok"
+        if not self._is_open:
+            if not opened.is_reusable:
+                await self.kill()
             return Response("fail", error=f"cannot connect: {opened.error}")
         self.methods = opened.value
         return opened
@@ -132,7 +137,7 @@ class Session:
     async def call(self, method: str, *arguments: object, timeout_s: float | None = None) -> Response:
         """Call a method once. Starting a client and the call itself each have `timeout_s`, or the file's timeout."""
         timeout_s = timeout_s or self._target.timeout_s
-        if self._stream is None and (opened := await self.connect(timeout_s)).outcome != "ok":
+        if not self._is_open and (opened := await self.connect(timeout_s)).outcome != "ok":
             return opened
         if method in ("set_up", "close") and method not in self.methods:
             return Response("ok")
@@ -143,12 +148,13 @@ class Session:
 
     async def close(self) -> None:
         """Let the client close its connections, and end it."""
-        if self._stream is not None:
+        if self._is_open:
             await self.call("close")
         await self.kill()
 
     async def kill(self) -> None:
         stream, self._stream = self._stream, None
+        self._is_open = False
         if stream is not None:
             await trio.aclose_forcefully(stream)
 

@@ -344,7 +344,8 @@ class RealWorld:
     async def start(self) -> None:
         """Send the setup and wait for the imports. Raises WorldLostError, or ValueError when an import fails."""
         await self._send_setup()
-        import_module("ha.world.real.authority")  # for `authority`, while the zygote is busy with its own imports
+        if self._setup.observers is None:  # a user's system needs no `authority`, which costs 12 MiB
+            import_module("ha.world.real.authority")  # while the zygote is busy with its own imports
         await self._zygote.wait_ready()
 
     async def _send_setup(self) -> None:
