@@ -172,15 +172,19 @@ class Episodes:
         failover_s = max(1.5 * self.pace.failover_s, min(self.system.client.timeout_s, 5))
         yield from self._change_majority(kind, target, [_LEADER, *self._followers[1:]], failover_s)
 
+    def lag(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Keep a node away for so long that it may need a snapshot."""
+        yield self._fault(kind, target, for_s=round(self.pace.failover_s + self._between(3, 6), 2))
+
     def catch_up(self, kind: FaultName, target: Target) -> Iterator[Fault]:
-        """Let a node lag so far that it may need a snapshot, hit it while it catches up, and then depend on it."""
+        """Hit a node while it catches up, and then depend on it."""
         absence = self.random.choice(_ABSENCES)
-        yield self._fault(absence, target, for_s=round(self.pace.failover_s + self._between(1.5, 6), 2))
+        yield from self.lag(absence, target)
         moment = "started" if absence == "kill" else self._call()
         after_s = self._failovers(0.02, 1) if absence == "kill" else None
         within_s = round(2 * self.pace.start_s + self.pace.failover_s, 2)
         yield self._fault(kind, target, follows="end", when=moment, within_s=within_s, after_s=after_s, for_s=_BRIEF_S)
-        yield self._until_served("kill", _FOLLOWER if target == _LEADER else _LEADER)
+        yield self._until_served("kill", _LEADER)
 
     def crash_point(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         """Stop a node between two steps of an update of its files, and the others before they can repair it."""
@@ -269,7 +273,8 @@ PATTERNS: Mapping[str, tuple[_Pattern, tuple[FaultName, ...], tuple[str, ...]]] 
     "twice": (Episodes.twice, ("torn-write",), ("all",)),
     "quorum": (Episodes.quorum, ("power-cut", "disk-error", "kill"), ("leader", "follower")),
     "comeback": (Episodes.comeback, ("power-cut", "kill", "partition"), ("follower",)),
-    "catch-up": (Episodes.catch_up, ("power-cut", "kill"), ("leader", "follower")),
+    "lag": (Episodes.lag, ("kill", "partition"), ("leader", "follower")),
+    "catch-up": (Episodes.catch_up, ("power-cut", "kill"), ("follower",)),
     "crash point": (Episodes.crash_point, CRASHES, ("all",)),
 }
 """How to draw each pattern, and its faults and targets. `alone` takes them all."""
@@ -282,5 +287,8 @@ FIRST = (
     Move("alone", "disk-error", "all"),
     Move("quorum", "power-cut", "leader"),
     Move("lease", "clock-offset", "leader"),
+    Move("lag", "kill", "follower"),
+    Move("succession", "partition", "leader"),
+    Move("comeback", "partition", "follower"),
 )
 """These expose the most common defects, and measure the system's times."""

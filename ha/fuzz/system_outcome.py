@@ -10,7 +10,7 @@ import msgspec
 
 from ha.chaos.injector import describe_target
 from ha.fuzz.system_episodes import CRASHES
-from ha.history import ComponentExit, LeaderClaim, NodeReady
+from ha.history import ComponentExit, LeaderClaim, NodeReady, PhaseEvent
 from ha.history.log_kinds import kind_of_line
 from ha.history.result import Run, Verdict
 from ha.spec import Checker, Fault, Scenario
@@ -40,7 +40,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     failovers_s: list[float] = []
     """Only of failovers on a cluster without other faults."""
     starts_s: list[float] = []
-    ready_s: float = 0.0
+    overhead_s: float = 0.0
+    """The time before and after the load."""
 
     @property
     def attested(self) -> int:
@@ -62,6 +63,7 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
     spans_s = pairwise([*(one.injected_s for one in firsts.values()), inf])
     claims = [e for e in run.events if isinstance(e, LeaderClaim) and e.leads and e.role == system.leader_role]
     violated_s = min((c.at_s for c in result.claims if c.checker in result.convicted_by[:1] and c.at_s), default=inf)
+    phases_s = {event.phase: event.at_s for event in run.events if isinstance(event, PhaseEvent)}
     deposed = [one.until for entry, one in firsts.items() if faults[entry].until == "new-leader"]
     return Outcome(
         verdict="inconclusive" if is_untested else result.verdict,
@@ -77,7 +79,7 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
         failovers=sum(a.node != b.node for a, b in pairwise(claims)),
         failovers_s=[wait.waited_s for wait in deposed if wait and wait.has_come],
         starts_s=list(_starts_s(run)),
-        ready_s=result.ready_s,
+        overhead_s=result.duration_s - phases_s.get("recovery", result.duration_s) + phases_s.get("faults", 0),
     )
 
 

@@ -25,9 +25,11 @@ from ha.world import Random
 
 _LEAD_IN_S = 0.7
 """The load before the first fault, which shows that the clients work."""
+_CALM_S = 3.0
+"""A pass needs some successes. So a run with few quiet periods has a longer lead-in."""
 _DRAWS_MAX = 30
 """Of one move, until its random parts fit the system and its file."""
-_RATES_PER_S = {"register": 50, "set": 20}
+_REGISTER_PER_S, _SET_PER_S = 50, 15
 """Lower than in a single run: more clusters find more than more requests do, and a set is read back on every node."""
 _ENDS_PROGRAM = (*CRASHES, "stop", "restart")
 
@@ -49,9 +51,10 @@ class Coverage(msgspec.Struct, frozen=True, kw_only=True):
 def with_faults(scenario: Scenario, faults: Sequence[Fault], limit_s: float = inf) -> Scenario:
     """Return the scenario with this chain. The load ends with it, or at the limit."""
     assert scenario.topology.system is not None
-    chain = [*(replace(first, at_s=_LEAD_IN_S) for first in faults[:1]), *faults[1:]]
+    lead_in_s = max(_LEAD_IN_S, _CALM_S - sum(fault.when == "recovered" for fault in faults) / 2)
+    chain = [*(replace(first, at_s=lead_in_s) for first in faults[:1]), *faults[1:]]
     times_s = (time_s or 0 for f in chain for time_s in (f.at_s, f.within_s, f.after_s, f.for_s, f.linger_s))
-    recoveries_s = min(3 * scenario.topology.system.ready_within_s, 3600) if chain else 3
+    recoveries_s = min(3 * scenario.topology.system.ready_within_s, 3600) if chain else _CALM_S
     duration_s = float(round(min(limit_s, sum(times_s) + recoveries_s)))
     experiment = replace(scenario.experiment, faults=chain, duration_s=duration_s)
     return replace(scenario, experiment=experiment)
@@ -95,7 +98,10 @@ class Schedules:
         random = Random(seed)
         episodes = Episodes(system, self._pace(), random, self._left_out)
         self._moves = [move for move in moves(system) if move.kind not in self._left_out and self._fit(episodes, move)]
-        self._moves.sort(key=lambda m: FIRST.index(m) - len(FIRST) if m in FIRST else random.random() / _weight(m))
+        random.shuffle(self._moves)
+        samples = {move.kind: move for move in reversed(self._moves) if move.pattern == "alone"}.values()
+        self._moves.sort(key=lambda move: move.pattern == "alone" and move not in samples)
+        self._moves.sort(key=lambda move: FIRST.index(move) if move in FIRST else len(FIRST))
         if not self._moves:
             message = f"found {', '.join(system.fuzz.exclude)}, which leaves no fault"
             raise SpecError([Problem(file=system.name, field="fuzz.exclude", message=message, allowed="fewer faults")])
@@ -103,16 +109,21 @@ class Schedules:
     def draw(self, seed: int, length_s: float, limit_s: float = inf) -> Scenario:
         """Return a run with a load of about this length, and at least one episode."""
         random, pace = Random(seed), self._pace()
-        episodes, faults = Episodes(self._system, pace, random, self._left_out), list[Fault]()
-        self._dealt[seed] = []
-        while not faults or _expected_s(faults, pace) < length_s:
+        episodes, drawn = Episodes(self._system, pace, random, self._left_out), list[tuple[Move, list[Fault]]]()
+        while not drawn or length_s > 0:
             move = self._choose(random)
             self._deals[move] += 1
             if episode := self._fit(episodes, move):
-                self._dealt[seed].append((move, range(len(faults), len(faults) + len(episode))))
-                faults += episode
-        experiment = replace(self._base.experiment, name=f"fuzz-{seed}", workloads=self._workloads(random))
-        return with_faults(replace(self._base, name=experiment.name, experiment=experiment, seed=seed), faults, limit_s)
+                drawn.append((move, episode))
+                length_s -= _expected_s(episode, pace)
+        faults: list[Fault] = []
+        for move, episode in sorted(drawn, key=lambda one: _lateness(*one)):
+            self._dealt.setdefault(seed, []).append((move, range(len(faults), len(faults) + len(episode))))
+            faults += episode
+        workloads = self._workloads(random, has_lag=any(move.pattern in ("lag", "catch-up") for move, _ in drawn))
+        experiment = replace(self._base.experiment, name=f"fuzz-{seed}", workloads=workloads)
+        scenario = replace(self._base, name=experiment.name, experiment=experiment, seed=seed)
+        return with_faults(scenario, faults, limit_s)
 
     def learn(self, scenario: Scenario, outcome: Outcome) -> None:
         """A move that had no effect, or whose run has no verdict, is not covered. It gets a second turn."""
@@ -199,16 +210,21 @@ class Schedules:
         is_alone = all(one.target == target for one in faults)
         return count > 2 and is_alone and (is_one or target.take == "minority")
 
-    def _workloads(self, random: Random) -> list[Workload]:
+    def _workloads(self, random: Random, *, has_lag: bool) -> list[Workload]:
         """Vary the default load. A high rate fills logs until they are compacted; many keys keep a loss visible."""
         workloads = self._base.experiment.workloads
-        if workloads != default_workloads(self._system):
+        if workloads != default_workloads(self._system) or "register" not in self._system.workload_types:
             return workloads
-        factor, keys = random.choice([1, 1, 2]), random.choice([3, 8])
-        paced = [
-            replace(w, rate_per_s=factor * _RATES_PER_S[w.type]) if w.type in _RATES_PER_S else w for w in workloads
-        ]
-        return [replace(one, keys=keys) if one.type == "register" else one for one in paced]
+        changes = {
+            "register": {"rate_per_s": _REGISTER_PER_S * (2 if has_lag else 1), "keys": random.choice([4, 12, 30])},
+            "set": {"rate_per_s": _SET_PER_S},
+        }
+        return [replace(one, **changes.get(one.type, {})) for one in workloads]
+
+
+def _lateness(move: Move, faults: Sequence[Fault]) -> tuple[bool, bool]:
+    """Only the end of a run compares all nodes. A restart or an election could first repair one that is wrong."""
+    return move.pattern == "lag", not any(fault.fault in _ENDS_PROGRAM for fault in faults)
 
 
 def _weight(move: Move) -> int:

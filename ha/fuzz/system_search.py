@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
 from math import inf
+from statistics import median
 from typing import Literal, NamedTuple, TypeAlias
 
 import msgspec
@@ -26,9 +27,9 @@ SHRINK_RUNS_MAX = 48
 RATE_RUNS = 5
 _FIRST_LOAD_S, _LOAD_S = 6.0, 18.0
 """A run is judged at its end. So the first ones are short: they measure the system, and find what is easy to find."""
-_SHORTEST_LOAD_S = 3.0
+_SHORTEST_LOAD_S = 5.0
 _OVERHEAD_S = 4.0
-"""Of a run: starting the clients, the last recovery, the final reads and the checks."""
+"""The time of a run before and after its load, until that is measured."""
 
 
 class Case(NamedTuple):
@@ -126,7 +127,7 @@ class SystemSearch:
         self._schedules = Schedules(base, limits.first_seed, unavailable or {})
         self._examinations: list[_Examination] = []
         self._cases = self._drawn = 0
-        self._ready_s = 0.0
+        self._overheads_s: list[float] = []
 
     def next_case(self) -> Case | None:
         """Return None if nothing can start now. If no wanted case is under way either, the search is over."""
@@ -150,7 +151,8 @@ class SystemSearch:
         if case.purpose != "search":
             return None
         self.verdicts[outcome.verdict] += 1
-        self._ready_s = outcome.ready_s or self._ready_s
+        if outcome.verdict == "pass" and outcome.overhead_s:
+            self._overheads_s.append(outcome.overhead_s)
         self._schedules.learn(case.scenario, outcome)
         return self._add_failure(case.scenario, outcome) if outcome.verdict == "fail" else None
 
@@ -162,11 +164,12 @@ class SystemSearch:
         return self.limits.keep_going or not self.failures
 
     def _draw(self, number: int) -> Case | None:
-        left_s = self._deadline_s - self._now_s() - self._ready_s - _OVERHEAD_S
+        overheads_s = self._overheads_s or [_OVERHEAD_S]
+        left_s = self._deadline_s - self._now_s() - median(overheads_s)
         if not self._is_searching or self._drawn == self.limits.seeds or (self._drawn and left_s < _SHORTEST_LOAD_S):
             return None
         is_first = self._drawn < self.jobs and not self.verdicts
-        length_s = min(left_s, _FIRST_LOAD_S if is_first else max(_LOAD_S, 5 * self._ready_s))
+        length_s = min(0.7 * left_s, _FIRST_LOAD_S if is_first else max(_LOAD_S, 2 * min(overheads_s)))
         seed = self.limits.first_seed + self._drawn
         self._drawn += 1
         return Case(number, "search", self._schedules.draw(seed, length_s, max(left_s, _SHORTEST_LOAD_S)))
