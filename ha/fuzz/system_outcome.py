@@ -8,7 +8,7 @@ from math import inf
 
 import msgspec
 
-from ha.chaos.injector import describe_target
+from ha.chaos.injector import describe_target, has_seen
 from ha.fuzz.system_episodes import CRASHES
 from ha.history import ComponentExit, LeaderClaim, NodeReady, PhaseEvent
 from ha.history.log_kinds import kind_of_line
@@ -30,7 +30,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     reached: int = 0
     """How many faults had their turn."""
     hits: dict[int, tuple[str, str]] = {}
-    """By entry: kind and target of each attested fault."""
+    """By entry: kind and target of each attested fault, unless its nodes were down already."""
     suspect: int = 0
     """The last entry before the violation."""
     behaviours: dict[int, list[str]] = {}
@@ -56,7 +56,7 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
     hits = {
         entry: (one.fault, _target(faults[entry], has_leader=system.leader_role is not None))
         for entry, one in records.items()
-        if one.attested
+        if one.attested and not all(has_seen(one.evidence, node, "already") for node in one.nodes)
     }
     is_untested = result.verdict == "pass" and faults and not hits
     firsts = {entry: records[entry] for entry in sorted(records) if faults[entry].when == "recovered"}

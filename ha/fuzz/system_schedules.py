@@ -29,8 +29,10 @@ _CALM_S = 3.0
 """A pass needs some successes. So a run with few quiet periods has a longer lead-in."""
 _DRAWS_MAX = 30
 """Of one move, until its random parts fit the system and its file."""
-_REGISTER_PER_S, _SET_PER_S = 50, 15
+_RATE_PER_S, _SET_PER_S = 50, 15
 """Lower than in a single run: more clusters find more than more requests do, and a set is read back on every node."""
+_TRANSACTIONS_PER_S = (30, 30, 30, 300)
+"""At a low rate, they conflict only in the backlog after an outage."""
 _ENDS_PROGRAM = (*CRASHES, "stop", "restart")
 
 
@@ -212,14 +214,16 @@ class Schedules:
 
     def _workloads(self, random: Random, *, has_lag: bool) -> list[Workload]:
         """Vary the default load. A high rate fills logs until they are compacted; many keys keep a loss visible."""
-        workloads = self._base.experiment.workloads
-        if workloads != default_workloads(self._system) or "register" not in self._system.workload_types:
+        workloads, light = self._base.experiment.workloads, default_workloads(self._system, is_light=True)
+        if workloads not in (light, default_workloads(self._system)):
             return workloads
+        rate_per_s = _RATE_PER_S * (2 if has_lag else 1)
         changes = {
-            "register": {"rate_per_s": _REGISTER_PER_S * (2 if has_lag else 1), "keys": random.choice([4, 12, 30])},
-            "set": {"rate_per_s": _SET_PER_S},
+            "register": {"rate_per_s": rate_per_s, "keys": random.choice([4, 12, 30])},
+            "set": {"rate_per_s": _SET_PER_S if "register" in self._system.workload_types else rate_per_s},
+            "list-append": {"rate_per_s": random.choice(_TRANSACTIONS_PER_S)},
         }
-        return [replace(one, **changes.get(one.type, {})) for one in workloads]
+        return [replace(one, **changes[one.type]) for one in light]
 
 
 def _lateness(move: Move, faults: Sequence[Fault]) -> tuple[bool, bool]:
