@@ -44,6 +44,10 @@ class _ActiveRun:
     """The most that ran at once during this run."""
     busy_shares: list[float] = field(default_factory=list)
 
+    @property
+    def was_saturated(self) -> bool:
+        return mean(self.busy_shares or [0]) >= _SATURATED
+
 
 @dataclass
 class Runner:
@@ -138,8 +142,10 @@ class Runner:
         """Return the outcome for the search, or None if the case must run again."""
         outcome, number = reply.outcome, run.case.number
         self.capacity.observe(number, reply.footprint)
-        if reply.is_overloaded and run.clusters > 1:
+        if run.clusters > 1 and (reply.is_overloaded or (outcome.verdict == "inconclusive" and run.was_saturated)):
             self.capacity.back_off(run.clusters)
+        elif outcome.verdict == "pass":
+            self.capacity.recover()
         if run.clusters > 1 and self._may_be_disturbed(run, reply):
             self._suspects.append(run)
             if outcome.verdict == "fail":
@@ -159,7 +165,7 @@ class Runner:
         if outcome.verdict != "fail":
             return reply.cannot_start or (outcome.verdict == "inconclusive" and not reply.footprint.memory_bytes)
         may_share_files = bool(self.capacity.outside_file) or not reply.footprint.has_data
-        may_be_slow = reply.is_overloaded or mean(run.busy_shares or [0]) >= _SATURATED
+        may_be_slow = reply.is_overloaded or run.was_saturated
         is_of_data = any(kind in OF_DATA for kind in outcome.kinds)
         return run.case.purpose == "search" and (may_share_files or (may_be_slow and not is_of_data))
 

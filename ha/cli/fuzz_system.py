@@ -52,7 +52,7 @@ _SIMULATION_OPTIONS = ("mutant", "engine", "behaviour", "repairs")
 _STOP_S = 10.0
 """How long a run that is no longer needed may take to stop its cluster. Then its processes are killed."""
 _REDRAW_S, _LINE_S = 1.0, 30.0
-_FAULTS_SHOWN = 4
+_FAULTS_SHOWN, _UNTRIED_SHOWN = 4, 12
 _wrapped = partial(textwrap.fill, width=80, break_long_words=False, break_on_hyphens=False)
 
 
@@ -204,8 +204,11 @@ def _field(name: str, text: str) -> str:
 
 def _schedule(scenario: Scenario) -> str:
     faults = [f"{fault.fault} {describe(fault)}" for fault in scenario.experiment.faults]
-    more = f"; and {len(faults) - _FAULTS_SHOWN} more" if faults[_FAULTS_SHOWN:] else ""
-    return "; ".join(faults[:_FAULTS_SHOWN]) + more or "no fault"
+    return _first(faults, _FAULTS_SHOWN, "; ") or "no fault"
+
+
+def _first(items: list[str], count: int, separator: str) -> str:
+    return separator.join([*items[:count], f"and {len(items) - count} more"] if items[count:] else items)
 
 
 def _rate(failure: SystemFailure) -> str:
@@ -245,7 +248,7 @@ def _without_failure(runner: Runner) -> Iterator[str]:
         missed = f"; {coverage.missed} more are not attested" if coverage.missed else ""
         yield _field("  faults:", ", ".join(f"{n} {kind}" for n, kind in counts) + missed)
     for why, what in coverage.untried.items():
-        yield _wrapped(f"Not tried ({why}): {', '.join(what)}.", subsequent_indent="  ")
+        yield _wrapped(f"Not tried ({why}): {_first(what, _UNTRIED_SHOWN, ', ')}.", subsequent_indent="  ")
     if noted := runner.noted:
         others = f" {len(noted) - 1} more passed with a note; see --json." if noted[1:] else ""
         yield _wrapped(f"A run passed with a note (in {noted[0].directory}): {' '.join(noted[0].notes)}{others}")

@@ -7,6 +7,7 @@ programs write files that all clusters would share. Each later cluster renews th
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from math import inf
 from statistics import mean
 
 import msgspec
@@ -42,7 +43,7 @@ class Capacity:
     free_bytes: int
     requested: int | None = None
     outside_file: str | None = None
-    _ceiling: int = _JOBS_MAX
+    _ceiling: float = inf
     _footprints: dict[int, Footprint] = field(default_factory=dict)
 
     def observe(self, run: int, footprint: Footprint) -> None:
@@ -54,6 +55,10 @@ class Capacity:
         """Take note that so many clusters disturbed each other."""
         self._ceiling = max(1, min(self._ceiling, clusters * 3 // 4))
 
+    def recover(self) -> None:
+        """Take note of a run that passed. The machine may have been busy only for a while."""
+        self._ceiling += 1 / (2 * self._ceiling)
+
     def used_share(self, clusters: int) -> float:
         """Return the share of the processors that so many clusters use."""
         return clusters * mean([one.cores for one in self._recent()] or [0]) / self.cores
@@ -63,10 +68,10 @@ class Capacity:
         if self.outside_file or not self._footprints:
             return 1
         if self.requested:
-            return self.requested if self._ceiling == _JOBS_MAX else min(self.requested, self._ceiling)
+            return int(min(self.requested, self._ceiling))
         memory_bytes = _MEMORY_SHARE * min(self.free_bytes, self.cores * _BYTES_PER_CORE)
         by_memory = memory_bytes / max(one.memory_bytes for one in self._recent())
-        return max(1, int(min(self._ceiling, by_memory, _BUSY_SHARE / max(self.used_share(1), 1e-9))))
+        return max(1, int(min(_JOBS_MAX, self._ceiling, by_memory, _BUSY_SHARE / max(self.used_share(1), 1e-9))))
 
     def admits(self, running: int, busy_share: float) -> bool:
         """Report whether one more cluster may start. On a busy machine, half of `jobs` may run."""

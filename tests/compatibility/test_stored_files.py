@@ -8,13 +8,13 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from ha.fuzz.system_outcome import outcome_of
 
 from ha.cli.fuzz_case import Reply
 from ha.cli.main import main
 from ha.control import errors
 from ha.control.custom import SystemReport
 from ha.control.local_clusters import local_cluster
+from ha.fuzz.system_outcome import outcome_of
 from ha.history.benchmark import BenchmarkResult
 from ha.history.comparison import ComparisonResult
 from ha.history.result import Result

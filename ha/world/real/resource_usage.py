@@ -21,7 +21,8 @@ _PSS = re.compile(r"^Pss:\s+(\d+) kB$", re.MULTILINE)
 _BOOT_TIME = re.compile(r"^btime (\d+)$", re.MULTILINE)
 _NO_STATE = re.compile(r"^/(dev|proc|sys)/|/__pycache__/|/hsperfdata_")
 """Files of the kernel, and those that Python and Java write for every program."""
-_LOOK_S = 0.002
+_LOOK_S = 0.001
+"""The pause between two looks at open files, for each process."""
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
@@ -133,7 +134,7 @@ def files_being_written(duration_s: float) -> set[Path]:
                 found.update(filter(None, map(_written_file, links)))
         if time.monotonic() >= deadline:
             return found
-        time.sleep(_LOOK_S)
+        time.sleep(_LOOK_S * (1 + len(folders)))
 
 
 def _written_file(link: os.DirEntry[str]) -> Path | None:

@@ -8,7 +8,6 @@ from pathlib import Path
 import msgspec
 import pytest
 import trio
-from ha.fuzz.system_outcome import Outcome
 from msgspec.structs import replace
 from trio.testing import MockClock
 
@@ -18,6 +17,7 @@ from ha.cli.interrupts import InterruptedByUserError
 from ha.cli.main import main
 from ha.control import errors
 from ha.fuzz.capacity import Footprint
+from ha.fuzz.system_outcome import Outcome
 from ha.spec.load import scenario
 from ha.world.real.machine_load import available
 from tests.unit.spec.conftest import SYSTEM
