@@ -23,6 +23,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from math import inf
 from pathlib import Path
 
 from ha.world.real import linux, vdso
@@ -39,7 +40,7 @@ _TIMESPEC, _TIMER = struct.Struct("qq"), struct.Struct("4q")
 _POLL_S = 0.004
 _HOLD_S = 0.05
 """A held thread misses signals, and a wake-up that leaves its futex unchanged. It gets them after this time."""
-_SETTLE_S = 0.1
+_SETTLE_S = 0.25
 """How long after a jump a fork or a deadline may still stem from the previous clock."""
 _GONE = (FileNotFoundError, ProcessLookupError)
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -51,7 +52,7 @@ class ClockShift:
     def __init__(self, listener: Listener, offset_s: float) -> None:
         self._listener, self._root = listener, os.getpid()
         self._offset_s = self._previous_s = offset_s
-        self._jumped_at = 0.0
+        self._settled_at = 0.0
         self._waits: dict[int, tuple[float, float]] = {}
         """By thread: its deadline, and the offset of the clock that it was computed from."""
         self._polls: list[tuple[float, Call, Handler]] = []
@@ -71,8 +72,9 @@ class ClockShift:
 
     def jump(self, offset_s: float) -> ShiftedClocks:
         """Give all programs a new offset. Any thread may call it."""
-        self._previous_s, self._jumped_at, self._offset_s = self._offset_s, time.time(), offset_s
+        self._previous_s, self._settled_at, self._offset_s = self._offset_s, inf, offset_s
         offsets_s = self._shift_all()
+        self._settled_at = time.monotonic() + _SETTLE_S
         threading.Timer(_SETTLE_S, self._shift_all).start()  # for a fork that had copied the memory, but had no pid
         problem, self._problem = self._problem, ""
         return ShiftedClocks(offsets_s, problem)
@@ -84,7 +86,8 @@ class ClockShift:
                 with suppress(*_GONE):
                     offsets_s.append(self._shift(pid))
             except OSError as error:
-                self._note(pid, error)
+                if error.errno != errno.EIO:  # else an execve(2) has just moved its vDSO
+                    self._note(pid, error)
         return [one for one in offsets_s if one is not None]  # the others are within execve(2)
 
     def _shift(self, pid: int) -> float | None:
@@ -143,7 +146,7 @@ class ClockShift:
 
     def _hold(self, call: Call, deadline: int, ends_early: Callable[[], bool], *, early: int, due: int) -> bool:
         """Answer a call with the error `due` at the time to which `deadline` points, or with `early` before."""
-        if not self._jumped_at and not self._offset_s:
+        if not self._settled_at and not self._offset_s:
             return False
         seconds, nanoseconds = _TIMESPEC.unpack(_read(call, deadline, _TIMESPEC.size))
         deadline_s = seconds + nanoseconds / 1e9
@@ -168,11 +171,11 @@ class ClockShift:
         return poll(call)
 
     def _offset_of(self, deadline_s: float) -> float:
-        """Return the offset of the clock that a new deadline was computed from. In doubt, the wait ends earlier."""
-        is_recent = time.time() < self._jumped_at + _SETTLE_S
-        if is_recent and deadline_s > self._jumped_at + self._previous_s - _SETTLE_S:
-            return max(self._previous_s, self._offset_s)
-        return self._offset_s
+        """Return the offset of the clock that a new deadline was computed from. During a jump, it is the nearer one."""
+        if time.monotonic() > self._settled_at:
+            return self._offset_s
+        behind_s, ahead_s = sorted((self._previous_s, self._offset_s))
+        return ahead_s if deadline_s > time.time() + (behind_s + ahead_s) / 2 else behind_s
 
     def _set_timerfd(self, call: Call) -> bool:
         """Set the timer in place of the program, to the true time."""
