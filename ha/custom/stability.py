@@ -45,7 +45,7 @@ def check_exits(run: RecordedRun) -> Iterator[CheckResult]:
     ]
     when = "without a fault" if early else "after the last fault"
     notes = [f"Unplanned: {_describe(ends)}."] if ends != failing else []
-    if stops:
+    if stops and run.scenario.experiment.missed_faults != "ignored":  # in a search, these would bury the others
         notes.append(f"On a faulty disk, {_describe(stops)}.")
     yield CheckResult(
         "crash",

@@ -143,12 +143,13 @@ def _overdue_notes(observed: Observed) -> Iterator[str]:
 
 def _limit_notes(run: RecordedRun) -> Iterator[str]:
     """Name what kept a fault from having its whole effect."""
+    may_miss = run.scenario.experiment.missed_faults == "ignored"
     limits = [
         (event.fault, limit, victim)
         for event in run.events
         if isinstance(event, FaultEvent)
         for victim, seen in event.evidence.items()
-        if isinstance(seen, dict)
+        if isinstance(seen, dict) and not (may_miss and "already" in seen)
         for limit in seen.get("limits", ())
     ]
     for fault, limit in dict.fromkeys(one[:2] for one in limits):
@@ -185,7 +186,8 @@ def _examine(
     notes = list(dict.fromkeys(note for one in results for note in one.notes))
     notes += repair.step_notes(run.events)
     notes += _overdue_notes(observed)
-    notes += _until_notes(run.faults)
+    if run.scenario.experiment.missed_faults != "ignored":
+        notes += _until_notes(run.faults)
     notes += _limit_notes(run)
     return _Examined(decision, standards.listed(claimed), checks, notes, busy.sign if busy else None, down)
 

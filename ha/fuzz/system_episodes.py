@@ -109,6 +109,8 @@ class Episodes:
             yield self._crash(target, follows="end", at_s=self._between(0.01, 0.5))
         else:
             yield self._fault(kind, target)
+            if kind == "refuse":  # it affects only new connections
+                yield self._fault("reset", target)
 
     def depose(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         """Let a successor serve while clients still reach the old leader. They may first have to time out."""
@@ -210,7 +212,7 @@ class Episodes:
         kinds: list[FaultName | None] = ["delay", "delay", "slow-disk", None]
         if kind := self.random.choice(kinds):
             for_s = self._failovers(1.5 * failovers, 2 * failovers)
-            yield self._fault(kind, Target(select="all"), latency_s=self._failovers(0.04, 0.2), for_s=for_s)
+            yield self._fault(kind, Target(select="all"), latency_s=self._failovers(0.025, 0.12), for_s=for_s)
 
     def _fault(self, kind: FaultName, target: Target, **given: Any) -> Fault:  # noqa: ANN401  (fields of Fault)
         """Return a fault, and draw the fields that it needs besides the given ones."""

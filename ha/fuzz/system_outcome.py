@@ -8,7 +8,8 @@ from math import inf
 
 import msgspec
 
-from ha.chaos.injector import describe_target, has_seen
+from ha.chaos.description import describe_target
+from ha.chaos.injector import has_seen
 from ha.fuzz.system_episodes import CRASHES
 from ha.history import ComponentExit, LeaderClaim, NodeReady, PhaseEvent
 from ha.history.log_kinds import kind_of_line
@@ -73,7 +74,7 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
         notes=result.notes,
         reached=len(records),
         hits=hits,
-        suspect=max((entry for entry in hits if records[entry].injected_s <= violated_s), default=0),
+        suspect=max((entry for entry, one in records.items() if one.injected_s <= violated_s), default=0),
         behaviours={i: sorted(set(_behaviours(run, claims, *span))) for i, span in zip(firsts, spans_s, strict=True)},
         log_kinds=sorted({kind_of_line(line) for log in logs for line in log.splitlines()[-_LOG_LINES_MAX:]}),
         failovers=sum(a.node != b.node for a, b in pairwise(claims)),

@@ -31,8 +31,8 @@ _DRAWS_MAX = 30
 """Of one move, until its random parts fit the system and its file."""
 _RATE_PER_S, _SET_PER_S = 50, 15
 """Lower than in a single run: more clusters find more than more requests do, and a set is read back on every node."""
-_TRANSACTIONS_PER_S = (30, 30, 30, 300)
-"""At a low rate, they conflict only in the backlog after an outage."""
+_TRANSACTIONS_PER_S = (20, 20, 20, 20, 20, 200)
+"""At a low rate, they conflict only in the backlog after an outage. The first runs all get that rate."""
 _ENDS_PROGRAM = (*CRASHES, "stop", "restart")
 
 
@@ -157,7 +157,7 @@ class Schedules:
             untried["fuzz.crashes is minority"].append("crashes of a majority")
         if self._system.leader_role is None and len(self._system.node_roles) > 1:
             untried["no role has the probe leader"].append("faults aimed at the leader")
-        for move in sorted(set(self._moves) - self._covered, key=str):
+        for move in sorted(set(self._moves) - self._covered, key=lambda move: (move.kind in faults, str(move))):
             names = untried["no effect or no verdict" if self._tries[move] else "the search ended first"]
             if (name := str(move) if move.kind in faults else move.kind) not in names:
                 names.append(name)
@@ -221,7 +221,7 @@ class Schedules:
         changes = {
             "register": {"rate_per_s": rate_per_s, "keys": random.choice([4, 12, 30])},
             "set": {"rate_per_s": _SET_PER_S if "register" in self._system.workload_types else rate_per_s},
-            "list-append": {"rate_per_s": random.choice(_TRANSACTIONS_PER_S)},
+            "list-append": {"rate_per_s": random.choice(_TRANSACTIONS_PER_S[: 1 + len(self._outcomes)])},
         }
         return [replace(one, **changes[one.type]) for one in light]
 
