@@ -122,13 +122,27 @@ class Session:
         self._server, self._net = deployment.server, host.net
         self._stream: Stream | None = None
         self._is_open = False
+        self._is_opening = False
 
     async def connect(self, timeout_s: float) -> Response:
-        """Start a client. After a failure, the next call tries again."""
-        opened = await self._exchange(Call(OPEN, (self._target,)), timeout_s)
+        """Start a client. After a failure, the next call tries again.
+
+        A slow start goes on during the next call. Otherwise, on a busy machine, all clients would start new processes
+        again and again, and keep each other from ever connecting.
+        """
+        opened = None
+        is_resumed = self._is_opening
+        with trio.move_on_after(timeout_s):
+            if is_resumed and (opened := await self._exchange(None, inf)).outcome != "ok":
+                if not opened.is_reusable:
+                    await self.kill()
+                opened, is_resumed = None, False  # that failure is an old one
+            opened = opened or await self._exchange(Call(OPEN, (self._target,)), inf)
+        self._is_opening = opened is None and not is_resumed and self._stream is not None
+        opened = opened or Response("info", error=f"no response within {timeout_s:g} s")
         self._is_open = opened.outcome == "ok"
         if not self._is_open:
-            if not opened.is_reusable:
+            if not (opened.is_reusable or self._is_opening):
                 await self.kill()
             return Response("fail", error=f"cannot connect: {opened.error}")
         self.methods = opened.value
@@ -154,16 +168,18 @@ class Session:
 
     async def kill(self) -> None:
         stream, self._stream = self._stream, None
-        self._is_open = False
+        self._is_open = self._is_opening = False
         if stream is not None:
             await trio.aclose_forcefully(stream)
 
-    async def _exchange(self, call: Call, timeout_s: float) -> Response:
+    async def _exchange(self, call: Call | None, timeout_s: float) -> Response:
+        """Send a call, or with None only wait for the response to the last one."""
         with trio.move_on_after(timeout_s):
             with suppress(OSError, trio.BrokenResourceError):  # reported like the end of the stream
                 if self._stream is None:
                     self._stream = await self._net.dial(self._server)
-                await self._stream.send_all(encode(call))
+                if call is not None:
+                    await self._stream.send_all(encode(call))
                 line = bytearray()
                 while chunk := await self._stream.receive_some():
                     line += chunk
