@@ -22,7 +22,7 @@ from ha.spec.durations import parse_duration
 from ha.spec.model import Target, Topology
 from ha.spec.parse import Mapping, Node, Scalar, Sequence
 from ha.spec.problems import ROOT, Problems, join, nearest
-from ha.spec.schedule import FOREVER
+from ha.spec.schedule import FOREVER, Moment
 from ha.spec.systems import RULES, rules_of
 from ha.spec.timings import PRESETS, Timings
 from ha.spec.types import (
@@ -202,8 +202,9 @@ class _Converter:
         before = len(self._problems.found)
         fields = {field.encode_name: field for field in fields_of(type_)}
         known = self._known_entries(node, fields, path, header)
+        pair = ("process", "log") if type_.cls is Moment and known.keys() in ({"process"}, {"log"}) else ()
         for name, field in fields.items():
-            if field.required and name not in known:
+            if (field.required or name in pair) and name not in known:
                 self._problems.report(join(path, name), "is missing", allowed=describe_type(field.type))
         values = {
             fields[name].name: self._convert(value, fields[name].type, join(path, name))

@@ -65,7 +65,7 @@ def test_a_quiet_period_without_recovery_fails_the_run(load):
         (f"{KILL}etcd, when: recovered, within: 1s", "within"),
         (f"{KILL}etcd, when: started", "when"),
         (f"{KILL}etcd, when: {{sync: 1}}", "when"),
-        (f"{KILL}etcd, until: {{log: x}}", "until"),
+        (f"{KILL}etcd, until: {{sync: 1, rename: 1}}", "until"),
         (f"{KILL}etcd, until: {{process: x, log: x}}", "until.process"),
         (f"{KILL}etcd, linger: 1s", "linger"),
         (f"{KILL}etcd, after: 1s", "after"),
