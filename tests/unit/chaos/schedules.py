@@ -12,6 +12,7 @@ SCHEDULES: dict[str, Fault] = {
     fault.fault: fault
     for fault in (
         Fault(fault="kill", target=ONE, at_s=1, for_s=2),
+        Fault(fault="power-cut", target=ONE, at_s=1, for_s=2),
         Fault(fault="stop", target=ETCD, at_s=1, for_s=2),
         Fault(fault="pause", target=ONE, at_s=1, for_s=2),
         Fault(fault="restart", target=ONE, at_s=1),

@@ -12,11 +12,36 @@ from collections.abc import Iterator
 
 CHUNK_BYTES = 64 << 10
 _READS = 20
+_THREADS = 64
+_STATX, _STATX_INO = struct.Struct("32xQ96xII"), 0x100
 _CACHESTAT = 451
 _FIEMAP, _DELAYED = 0xC020660B, 0x4
 _GET_FLAGS, _SYNC_FLAG = 0x80086601, 0x8
 _EXT4 = 0xEF53
 _libc = ctypes.CDLL(None, use_errno=True)
+
+
+class OpenFiles:
+    """Finds the file behind a descriptor of another thread. Every sync waits for this.
+
+    stat(2) would also read the file's times. Since Linux 6.13, the next write must then update them in the journal.
+    """
+
+    def __init__(self) -> None:
+        self._folders: dict[int, int] = {}
+        self._status = ctypes.create_string_buffer(256)
+        self._statx = getattr(_libc, "statx", None)
+
+    def inode(self, thread: int, fd: int) -> tuple[int, int] | None:
+        """None: use stat(2), which also reports the error."""
+        if (folder := self._folders.get(thread)) is None:
+            if len(self._folders) >= _THREADS:
+                os.close(self._folders.pop(next(iter(self._folders))))
+            folder = self._folders[thread] = os.open(f"/proc/{thread}/fd", os.O_PATH)
+        if self._statx is None or self._statx(folder, b"%d" % fd, 0, _STATX_INO, self._status):
+            return None
+        number, major, minor = _STATX.unpack_from(self._status)
+        return os.makedev(major, minor), number
 
 
 def chunk_offsets(fd: int) -> Iterator[int]:

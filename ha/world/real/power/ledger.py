@@ -23,7 +23,7 @@ from itertools import islice
 from pathlib import Path
 
 from ha.world.real.linux import closing_fd
-from ha.world.real.power.files import CHUNK_BYTES, chunk_offsets, is_dirty, is_synchronous, read_settled
+from ha.world.real.power.files import CHUNK_BYTES, OpenFiles, chunk_offsets, is_dirty, is_synchronous, read_settled
 from ha.world.real.power.loss import Change, Durable, Inode, NewName, Synced, display, inode_of
 from ha.world.real.seccomp import Call
 
@@ -39,7 +39,7 @@ CALLS["pwritev2"] = {5: _RWF_SYNCS}
 _COPY_BYTES, _COPIES_BYTES = 4 << 20, 64 << 20
 """The limits before the stall: of one copy, and of all copies without their first chunks."""
 _STALL_COPY_BYTES = 256 << 20
-_COPY_SHARE = 0.005
+_COPY_SHARE = 0.002
 """Of the time, for the copies of a file with more than one chunk."""
 _ZEROS = bytes(CHUNK_BYTES)
 _OWN_PROC = re.compile(r"^(/proc/self|/proc/thread-self|/dev(?=/fd/))")
@@ -63,6 +63,7 @@ class Ledger:
     def __init__(self, directory: Path) -> None:
         self._directory = os.path.realpath(directory) + "/"
         self._files: dict[Inode, _File] = {}
+        self._open_files = OpenFiles()
         self._creating: dict[int, tuple[str, int]] = {}
         """By thread: the path and flags of an open that may not have executed yet."""
         self._names: list[NewName] = []
@@ -111,6 +112,10 @@ class Ledger:
                 self._rename(call)
 
     def _targets(self, call: Call) -> list[_File]:
+        if call.name in ("fdatasync", "fsync"):
+            inode = self._open_files.inode(call.pid, call.arguments[0])
+            if inode is not None and inode in self._files:
+                return [self._files[inode]]
         if call.name in ("sync", "syncfs"):
             return list(self._files.values())
         if call.name == "msync":
