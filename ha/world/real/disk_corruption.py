@@ -35,6 +35,7 @@ class FlippedBit:
         self._begin = offset - offset % _BLOCK_BYTES
         self._end = min(size_bytes, self._begin + _BLOCK_BYTES)
         self._fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
+        self._flipped_ns = 0
         self._flip()
         status = os.fstat(self._fd)
         self._inode = (status.st_dev, status.st_ino)

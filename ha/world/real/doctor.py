@@ -16,6 +16,7 @@ import trio
 
 from ha.spec.kubernetes.engines import PROGRAMS, REAL_ENGINES
 from ha.spec.timings import FAST, UPSTREAM
+from ha.spec.vocabulary import FaultName
 from ha.world.real import linux, seccomp
 from ha.world.real.external_programs import ExternalProgramError, cached_programs, find_program, version_warning
 from ha.world.real.machine_load import MachineLoad, measure_load, measure_syncs_ms
@@ -114,7 +115,7 @@ def _check_seccomp() -> Finding:
     return Finding(what="seccomp", grade="ok", found="system calls can be intercepted")
 
 
-def _check_fault(name: str) -> Finding:
+def _check_fault(name: FaultName) -> Finding:
     if refusal := fault_refusals([name]).get(name):
         advice = "ha refuses this fault for real programs, and the search leaves it out"
         return Finding(what=name, grade="warning", found=refusal, advice=advice)

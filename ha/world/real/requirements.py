@@ -16,7 +16,7 @@ from ha.world.real.external_programs import locate_programs
 from ha.world.real.namespaces.probe import require_namespaces
 from ha.world.real.system_programs import check_executables
 
-PROBES: Mapping[str, tuple[Callable[[], str | None], ...]] = {
+PROBES: Mapping[FaultName, tuple[Callable[[], str | None], ...]] = {
     "power-cut": (seccomp.probe,),
     "torn-write": (seccomp.probe,),
     "slow-disk": (seccomp.probe,),
@@ -45,7 +45,7 @@ def require_programs(topology: Topology, path: Path | str) -> Topology:
     return located
 
 
-def fault_refusals(faults: Iterable[str] = PROBES) -> dict[str, str]:
+def fault_refusals(faults: Iterable[FaultName] = PROBES) -> dict[FaultName, str]:
     """Return why this machine cannot inject faults into real programs, by name. Those that work are left out."""
     reasons = {name: next(filter(None, map(_probe_once, PROBES.get(name, ()))), None) for name in faults}
     return {name: reason for name, reason in reasons.items() if reason}

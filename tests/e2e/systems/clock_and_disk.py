@@ -50,7 +50,7 @@ def posix_timer():
 
 
 def write():
-    print("the log is on another disk", flush=True)
+    os.write(1, b"the log is on another disk\n")
     try:
         Path("journal").write_bytes(b"x" * 100)
     except OSError as error:
