@@ -69,6 +69,8 @@ class Runner:
     unconfirmed: dict[int, Outcome] = field(default_factory=dict)
     """By case: the failures that did not repeat alone, or have not yet."""
     _suspects: list[_ActiveRun] = field(default_factory=list)
+    _failed_again: set[str] = field(default_factory=set)
+    """The directories of the failing runs that shrink or repeat a failure."""
     _count: int = 0
 
     async def run(
@@ -85,6 +87,7 @@ class Runner:
                 remove_tree(run.directory)
             elif (outcome := self._judge(run, reply)) and (failure := self.search.record(run.case, outcome)):
                 changed(failure)
+                self._delete_superseded()
                 self._stop_unwanted()
 
         async with trio.open_nursery() as nursery:
@@ -155,6 +158,8 @@ class Runner:
             raise CommandError(f"{outcome.reason}\n    logs: {run.directory / 'logs'}", errors.BAD_INPUT)
         if outcome.verdict == "fail":
             self.unconfirmed.pop(number, None)
+            if run.case.purpose != "search" and any(one.is_repeated_by(outcome) for one in self.search.failures):
+                self._failed_again.add(outcome.directory)
         elif run.suspect:
             self.capacity.back_off(run.suspect.clusters)
         self._keep_or_delete(outcome, run.directory)
@@ -168,6 +173,10 @@ class Runner:
         may_be_slow = reply.is_overloaded or run.was_saturated
         is_of_data = any(kind in OF_DATA for kind in outcome.kinds)
         return run.case.purpose == "search" and (may_share_files or (may_be_slow and not is_of_data))
+
+    def _delete_superseded(self) -> None:
+        for directory in self._failed_again - {failure.outcome.directory for failure in self.search.failures}:
+            remove_tree(Path(directory))
 
     def _keep_or_delete(self, outcome: Outcome, directory: Path) -> None:
         if outcome.verdict == "pass":

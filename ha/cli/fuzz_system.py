@@ -34,6 +34,7 @@ from ha.fuzz.search import Limits
 from ha.fuzz.system_outcome import Outcome
 from ha.fuzz.system_search import SystemFailure, SystemSearch
 from ha.fuzz.workers import WorkerLostError, Workers, processes
+from ha.history.log_kinds import kind_of_line
 from ha.report.directory import REPORT
 from ha.report.progress import Display
 from ha.report.text import plural
@@ -52,7 +53,7 @@ _SIMULATION_OPTIONS = ("mutant", "engine", "behaviour", "repairs")
 _STOP_S = 10.0
 """How long a run that is no longer needed may take to stop its cluster. Then its processes are killed."""
 _REDRAW_S, _LINE_S = 1.0, 30.0
-_FAULTS_SHOWN, _UNTRIED_SHOWN = 4, 12
+_FAULTS_SHOWN, _NOTES_SHOWN, _UNTRIED_SHOWN = 4, 4, 12
 _wrapped = partial(textwrap.fill, width=80, break_long_words=False, break_on_hyphens=False)
 
 
@@ -250,8 +251,9 @@ def _without_failure(runner: Runner) -> Iterator[str]:
     for why, what in coverage.untried.items():
         yield _wrapped(f"Not tried ({why}): {_first(what, _UNTRIED_SHOWN, ', ')}.", subsequent_indent="  ")
     if noted := runner.noted:
-        others = f" {len(noted) - 1} more passed with a note; see --json." if noted[1:] else ""
-        yield _wrapped(f"A run passed with a note (in {noted[0].directory}): {' '.join(noted[0].notes)}{others}")
+        notes = list({kind_of_line(note): note for note in reversed(runner.notes)}.values())[::-1]
+        yield _field("  notes:", _first(notes, _NOTES_SHOWN, " "))
+        yield f"          {plural(len(noted), 'run')} passed with notes (see --json), first {noted[0].directory}"
     if (last := runner.inconclusive) is not None:
         yield _wrapped(f"The last inconclusive run is in {last.directory}: {last.reason}")
     for outcome in runner.unconfirmed.values():

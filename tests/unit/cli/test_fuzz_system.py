@@ -118,6 +118,12 @@ def test_ctrl_c_during_shrinking_keeps_the_finding(fuzz):
     assert scenario(found["failures"][0]["repro"]).seed == 1
 
 
+def test_the_first_and_the_last_failing_run_are_kept(fuzz):
+    (failure,) = fuzz(lambda *_: LOST, "--shrink", "1s", "--seeds", "1")["failures"]
+    assert (failure["failed"], failure["runs"]) == (5, 5)
+    assert {path.name for path in Path("runs").glob("*/*")} == {"1", Path(failure["report"]).parent.name}
+
+
 def test_a_search_without_an_attested_fault_is_inconclusive(fuzz):
     assert fuzz(lambda *_: Outcome(verdict="pass"), "--seeds", "1")["code"] == errors.INCONCLUSIVE
 
