@@ -6,7 +6,14 @@ roles:
     env: {PATH: "/usr/lib/postgresql/17/bin:/usr/lib/postgresql/15/bin:${PATH}"}
     files: {hba.conf: host all all all trust}
     setup: [initdb, --username=postgres, --wal-segsize=1, --no-sync, db]
-    command: [postgres, -D, db, -h, "{address}", -k, "{data}", "--hba_file={data}/hba.conf", --fsync=off]
+    command:
+      - postgres
+      - -Ddb
+      - --fsync=off
+      - --listen_addresses={address}
+      - --unix_socket_directories={data}
+      - --hba_file={data}/hba.conf
+      - --recovery_init_sync_method=syncfs # after a crash, one sync instead of a thousand
     ready: {command: [pg_isready, -U, postgres, -h, "{address}"]}
     stop_signal: SIGINT # does not wait for clients
 client: {type: postgresql}

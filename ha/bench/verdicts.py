@@ -20,6 +20,7 @@ from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, r
 from ha.history.benchmark import FigureTable
 from ha.history.result import Run
 from ha.report.directory import load
+from ha.report.text import lost_writes, plural
 from ha.spec import Scenario
 from ha.spec.verdict_benchmark import VerdictCase, Verdicts
 from ha.spec.write import dump
@@ -105,9 +106,9 @@ async def _run(spec: Verdicts, session: Session[Figures]) -> None:
 def _summarize(spec: Verdicts, session: Session[Figures]) -> Measured:
     table = FigureTable(
         title="Verdicts",
-        note="Faults, writes and lost are those of the control. A fault counts if it is attested and follows newly "
-        "acknowledged writes. The last four columns count the runs with the defect.",
-        columns=["system", "version", "control", "faults", "writes", "lost", *_OUTCOMES],
+        note="A fault of the control counts if it is attested and follows newly acknowledged writes. "
+        "The last four columns count the runs with the defect.",
+        columns=["system", "version", "control", *_OUTCOMES],
         figures_from=3,
         rows=[],
     )
@@ -115,9 +116,9 @@ def _summarize(spec: Verdicts, session: Session[Figures]) -> Measured:
     for case in spec.cases:
         runs = [one for i in range(spec.rounds) for one in session.figures(f"{case.name}, run {i + 1}")]
         outcomes = [one.outcome for one in runs]
-        control: list[str | int | None] = [None] * 4
+        control = None
         for one in session.figures(f"{case.name}, control"):
-            control = [one.outcome, one.faults, one.writes, one.lost]
+            control = f"{one.outcome}: {plural(one.faults, 'fault')}, {one.writes:,} writes, {lost_writes(one.lost)}"
             planned = len(spec.scenarios(case)[1].experiment.faults)
             survived = one.faults if one.outcome == "pass" else 0
             rows.append(row(f"{case.name}: the control survives", "faults", [survived], at_least=max(1, planned)))
@@ -127,7 +128,7 @@ def _summarize(spec: Verdicts, session: Session[Figures]) -> Measured:
             versions[case.name] = runs[0].version
         if lost := [one.lost for one in runs if one.lost is not None]:
             rows.append(row(f"{case.name}: lost in a run", "writes", lost))
-        table.rows.append([case.name, versions.get(case.name), *control, *map(outcomes.count, _OUTCOMES)])
+        table.rows.append([case.name, versions.get(case.name), control, *map(outcomes.count, _OUTCOMES)])
     return Measured(rows=rows, tables=[table], versions=versions)
 
 

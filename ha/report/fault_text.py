@@ -74,6 +74,8 @@ def describe(run: Run, faults: Sequence[FaultRecord], window: Window | None = No
     for together in _grouped(faults):
         clause = _clause(run, together)
         lasted_s[clause] = lasted_s.get(clause, 0.0) + _lasted_s(together)
+    if len(lasted_s) >= MANY_FAULTS:
+        return f"{len(faults)} faults hit {text.plural(len({node for one in faults for node in one.nodes}), 'node')}"
     brief_s = 0.0 if window is None or window.length_s < _LONG_S else window.length_s / 2
     clauses = [
         f"{clause} for {text.seconds(length_s)}" if length_s < brief_s else clause

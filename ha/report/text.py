@@ -340,6 +340,7 @@ _PLACES = ("byte", "bit")
 """Keys whose number is a position, not a count."""
 _COUNTED = ("connections_reset", "syncs_held", "bytes_lost", *_PLACES)
 """Numbers of an injection that the summary shows."""
+_DETAILS = ("process_group", "descendants", "processes", "shifted")
 _VICTIMS_SHOWN = 3
 _CAMEL_CASE = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
@@ -375,7 +376,7 @@ def _victim_summary(seen: object, ended: object) -> str:
         elif isinstance(value, str):
             parts.append(value if key == "signal" else f"{key} {value}")
     counters = ended if isinstance(ended, dict) else {}
-    parts += [_counter(name, n) for name, n in counters.items() if isinstance(n, int) and n and name != "process_group"]
+    parts += [_counter(name, n) for name, n in counters.items() if isinstance(n, int) and n and name not in _DETAILS]
     return ", ".join(dict.fromkeys(parts)) or "attested"
 
 
