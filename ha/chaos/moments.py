@@ -158,8 +158,9 @@ class Moments:
             deposed = victims if moment == "new-leader" and fault.target.select.endswith("leader") else ()
             seen = await self._wait(moment, callers=victims, exclude=deposed)
             nursery.cancel_scope.cancel()
-        self._has_come[moment] = seen is not None or self._has_come.get(moment, False)
-        return _waited(moment, since, seen)
+        wait = _waited(moment, since, seen)
+        self._has_come[moment] = wait.has_come or self._has_come.get(moment, False)
+        return wait
 
 
 def _waited(moment: Moment | MomentName, since: float, seen: Evidence | None) -> Wait:
