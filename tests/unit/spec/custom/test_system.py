@@ -249,7 +249,7 @@ def test_kubernetes_refuses_what_only_a_system_takes(write, old: str, new: str, 
         ("run --timings fast", "--timings"),
         ("run --network loopback", "--network"),
         ("up --insecure", "--insecure"),
-        ("fuzz --repairs never", "--jobs"),
+        ("fuzz --repairs never", "--repairs"),
     ],
 )
 def test_options_of_kubernetes_are_refused(write, capsys: pytest.CaptureFixture[str], words: str, field: str) -> None:
