@@ -106,8 +106,10 @@ class Listener:
                     self.readers[fd]()
                 elif events & select.POLLIN and (call := seccomp.receive(fd)):
                     self._handle(call)
-            waits_s = [wait_s for tick in self.ticks if (wait_s := tick()) is not None]
-            wait_ms = max(0.0, 1000 * min(waits_s)) if waits_s else None
+            wait_ms = None
+            for tick in self.ticks:
+                if (wait_s := tick()) is not None and (wait_ms is None or 1000 * wait_s < wait_ms):
+                    wait_ms = max(0.0, 1000 * wait_s)
 
     def _handle(self, call: seccomp.Call) -> None:
         for handler, bits in self._handlers[call.name]:

@@ -157,7 +157,8 @@ def receive(notifications: int) -> Call | None:
 
 def respond(notifications: int, call_id: int, error: int | None = None) -> None:
     """Let a call continue, or skip it and make it return this error number (0: success)."""
-    try:  # noqa: SIM105  (`suppress` is slower, and every call waits for this)
-        fcntl.ioctl(notifications, _SEND, _RESPONSE.pack(call_id, 0, -(error or 0), _CONTINUE if error is None else 0))
+    try:
+        response = _RESPONSE.pack(call_id, 0, -(error or 0), _CONTINUE if error is None else 0)
+        fcntl.ioctl(notifications, _SEND, bytearray(response))  # for bytes, Python raises and catches an error inside
     except FileNotFoundError:
         pass  # see `receive`

@@ -114,6 +114,9 @@ class DiskCalls:
                     message.send(self._supervisor, file.fileno())
 
     def _receive(self, call: seccomp.Call) -> bool:
+        if not (self._watched or self._is_stalled or self.is_setting_up or self._faults.active):
+            self._ledger.observe(call)
+            return False
         kind = "sync" if call.name in SYNCS else "rename" if call.name in RENAMES else ""
         if kind in self._watched and not (self.is_setting_up or self._is_stalled):
             self._reached[call.id] = call

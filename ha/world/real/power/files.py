@@ -30,7 +30,7 @@ class OpenFiles:
     def __init__(self) -> None:
         self._folders: dict[int, int] = {}
         self._status = ctypes.create_string_buffer(256)
-        self._statx = getattr(_libc, "statx", None)
+        self._statx = getattr(ctypes.PyDLL(None), "statx", None)
 
     def inode(self, thread: int, fd: int) -> tuple[int, int] | None:
         """None: use stat(2), which also reports the error."""

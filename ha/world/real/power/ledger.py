@@ -80,6 +80,12 @@ class Ledger:
                 self._creating.pop(call.pid, None)
             if fails:
                 self._fail(call)
+            elif (
+                call.name in ("fdatasync", "fsync")
+                and not (self._names or self._may_have_unlinked)
+                and (inode := self._open_files.inode(call.pid, call.arguments[0])) in self._files
+            ):
+                self._sync(self._files[inode])  # a shortcut for nearly all calls
             else:
                 self._dispatch(call)
         except (FileNotFoundError, NotADirectoryError, ProcessLookupError):
@@ -112,10 +118,6 @@ class Ledger:
                 self._rename(call)
 
     def _targets(self, call: Call) -> list[_File]:
-        if call.name in ("fdatasync", "fsync"):
-            inode = self._open_files.inode(call.pid, call.arguments[0])
-            if inode is not None and inode in self._files:
-                return [self._files[inode]]
         if call.name in ("sync", "syncfs"):
             return list(self._files.values())
         if call.name == "msync":
@@ -167,7 +169,7 @@ class Ledger:
         try:
             if not path.startswith(self._directory) or not stat.S_ISREG(os.lstat(path).st_mode):
                 return None
-            fd = os.open(path, os.O_RDONLY)
+            fd = os.open(path, os.O_RDONLY | os.O_NOATIME)  # or each sync would have to store the time of our read
         except (FileNotFoundError, PermissionError):
             return None
         if file := self._files.get(inode := inode_of(os.fstat(fd))):

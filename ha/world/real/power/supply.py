@@ -18,7 +18,6 @@ from typing import Literal
 import msgspec
 import trio
 
-from ha.concurrency import background
 from ha.world import Evidence, NotAttestedError
 from ha.world.power import CallKind, Power
 from ha.world.real.linux import closing_fd
@@ -134,11 +133,13 @@ class PowerSupply(Power):
 
     async def _serve_program(self, program: _Program) -> None:
         with program.sock, program.replies:
-            async with background(program.send_all):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(program.send_all)
                 while True:
                     await trio.lowlevel.wait_readable(program.sock)
                     message, fds = receive(program.sock)
                     if message is None:
+                        nursery.cancel_scope.cancel()
                         break
                     if message.verb == "hello":
                         program.node = message.words[0]
