@@ -5,7 +5,7 @@
     uv run python docs/publish.py questions       # docs/questions.json; only simulations
     uv run python docs/publish.py failover scale  # single results
     uv run python docs/publish.py real --from runs/DIR  # a comparison that has run already
-    uv run python docs/publish.py power-cuts --only NATS  # one row of a table of verdicts
+    uv run python docs/publish.py power-cuts --case NATS  # one row of a table of verdicts
 
 After Ctrl-C, the same command continues, unless the code has changed. ``--from`` publishes the complete rounds of an
 interrupted comparison. `fidelity` reads the published comparison `real`. Its directory ``simulated`` can be
@@ -95,13 +95,13 @@ def main() -> None:
         "names", nargs="+", choices=[*GROUPS, *RUNS, "questions"], metavar="NAME", help="one of: %(choices)s"
     )
     parser.add_argument("--from", dest="run", type=Path, metavar="DIR", help="the run directory of one comparison")
-    parser.add_argument("--only", action="append", default=[], metavar="CASE", help="keep the other published cases")
+    parser.add_argument("--case", action="append", default=[], metavar="CASE", help="keep the other published cases")
     arguments = parser.parse_args()
     names = [name for word in arguments.names for name in GROUPS.get(word, [word])]
     if arguments.run is None:
         WORK.mkdir(parents=True, exist_ok=True)
         # Measure everything first: a changed file would mark the commit of the next result as dirty.
-        runs = {name: run for name in names if name in RUNS and (run := measure(name, arguments.only))}
+        runs = {name: run for name in names if name in RUNS and (run := measure(name, arguments.case))}
         if "questions" in names:
             publish_questions()
     elif len(names) == 1 and names[0] in RECORDED and (arguments.run / comparison.RESULT).exists():
@@ -112,7 +112,7 @@ def main() -> None:
         if name in RECORDED:
             publish_comparison(name, run)
         else:
-            publish_benchmark(name, run, arguments.only)
+            publish_benchmark(name, run, arguments.case)
     subprocess.run([sys.executable, "-m", "ha.manual"], cwd=ROOT, check=True)
     if missing := [name for name in names if name in RUNS and name not in runs]:
         sys.exit(f"no result: {' '.join(missing)}; see {ROOT / 'runs'}")
@@ -136,7 +136,7 @@ def measure(name: str, only: list[str]) -> Path | None:
     else:
         file = ROOT / "benchmarks" / file.name  # its paths are relative to this folder
     command = [sys.executable, "-m", "ha.cli.main", "bench", str(file), "--out", str(out)]
-    command += [f"--only={case}" for case in only]
+    command += [f"--case={case}" for case in only]
     before = signal.signal(signal.SIGINT, lambda *_: None)  # the benchmark gets Ctrl-C too, and stops its cluster
     code = subprocess.run(command, cwd=ROOT, check=False).returncode  # noqa: S603
     signal.signal(signal.SIGINT, before)

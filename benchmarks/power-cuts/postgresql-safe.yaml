@@ -13,7 +13,6 @@ roles:
       - --listen_addresses={address}
       - --unix_socket_directories={data}
       - --hba_file={data}/hba.conf
-      - --recovery_init_sync_method=syncfs # after a crash, one sync instead of a thousand
     ready: {command: [pg_isready, -U, postgres, -h, "{address}"]}
     stop_signal: SIGINT # does not wait for clients
 client: {type: postgresql}

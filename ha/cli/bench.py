@@ -31,8 +31,8 @@ from ha.spec.verdict_benchmark import Verdicts
 
 def bench(arguments: argparse.Namespace) -> int:
     spec = load_benchmark(arguments.file, **topology_options(arguments))
-    if arguments.only:
-        spec = _only(spec, arguments.only)
+    if arguments.case:
+        spec = _only(spec, arguments.case)
     if not arguments.cluster:
         spec = with_programs(spec)
     elif not isinstance(spec, Comparison):
@@ -74,7 +74,7 @@ def _only(spec: Benchmark, names: list[str]) -> Benchmark:
     cases = {case.name: case for case in spec.cases} if isinstance(spec, Verdicts) else {}
     if unknown := [name for name in names if name not in cases]:
         allowed = ", ".join(cases) or "a benchmark with `measure: verdicts`"
-        raise CommandError(f"--only: {spec.name} has no case {unknown[0]!r} (allowed: {allowed})", errors.BAD_INPUT)
+        raise CommandError(f"--case: {spec.name} has no case {unknown[0]!r} (allowed: {allowed})", errors.BAD_INPUT)
     spec = replace(spec, cases=[case for name, case in cases.items() if name in names])
     return replace(spec, topologies={name: spec.topologies[name] for name in spec.references().values()})
 
@@ -83,7 +83,7 @@ def _measure(spec: Benchmark, arguments: argparse.Namespace, directory: Path) ->
     from ha.bench.runner import bench as run_benchmark  # noqa: PLC0415  (slow to import; bad input is reported first)
 
     jobs = ["--jobs", str(arguments.jobs)] if arguments.jobs else []
-    only = [f"--only={name}" for name in arguments.only or ()]
+    only = [f"--case={name}" for name in arguments.case or ()]
     repeat = command(["bench", arguments.file, *topology_words(arguments), *jobs, *only])
     progress = BenchmarkProgress(progress_console())
     try:

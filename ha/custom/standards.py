@@ -25,7 +25,7 @@ from ha.spec.faults import POWER_CUTS
 CHECKERS: Sequence[Checker] = (*promises.CHECKERS, check_replicas, check_exits, check_service)
 _LATE_TIMER_S = 0.25
 """We do not know the timers of a user's system. Few would work if they were this late."""
-_KINDS_OF_FAULTS = {
+_KINDS_OF_FAULTS: dict[str, set[str]] = {
     "kill": {"kill", "wipe-disk", *POWER_CUTS},
     "pause": {"pause", "throttle"},
     "partition": {"partition", "bridge-partition", "ring-partition"},

@@ -183,7 +183,7 @@ def add_bench(commands: Commands) -> None:
     add_cluster_options(parser)
     add_real_options(parser)
     parser.add_argument("--jobs", type=positive, metavar="N", help="processes, where a measure uses several")
-    parser.add_argument("--only", action="append", metavar="CASE", help="of `measure: verdicts`, only this case")
+    parser.add_argument("--case", action="append", metavar="CASE", help="of `measure: verdicts`, only this case")
     add_dask(parser, "the rounds of a comparison")
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     add_json(parser)

@@ -51,5 +51,5 @@ def test_a_control_differs_in_its_name_and_one_setting():
 
 
 def test_an_unknown_case_is_bad_input(capsys):
-    assert main(["bench", "power-cuts", "--only", "etdc"]) == 2
+    assert main(["bench", "power-cuts", "--case", "etdc"]) == 2
     assert "etcd, PostgreSQL" in capsys.readouterr().err

@@ -42,7 +42,7 @@ def test_panel_offers_only_possible_faults_and_then_their_end() -> None:
     one = view.panel(shape, seen, nodes["worker-1"], None, log=None, metrics=None, controls=True)
     process = view.panel(shape, seen, nodes["worker-1"], "kubelet", log="", metrics="", controls=True)
     victim = view.panel(shape, seen, nodes[VICTIM], None, log=None, metrics=None, controls=True)
-    assert [page.count("data-fault") for page in (one, process, victim)] == [7, 4, 0]
+    assert [page.count("data-fault") for page in (one, process, victim)] == [9, 4, 0]
     assert [page.count("data-undo") for page in (one, process, victim)] == [0, 0, 1]
     other = view.panel(shape, seen, nodes["worker-1"], None, log=None, metrics=None, controls=False)
     assert "data-" not in other.partition("Close")[2]
