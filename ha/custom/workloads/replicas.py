@@ -36,6 +36,13 @@ class Look(NamedTuple):
     replicas: Mapping[str, Replica]
     is_whole: bool
     is_partial: bool = False
+    is_linearizable: bool = False
+    """The system promises that these reads return every acknowledged write, so lag is no excuse."""
+
+    @property
+    def is_conclusive(self) -> bool:
+        is_current = not self.is_partial and all(replica.is_current for replica in self.replicas.values())
+        return self.is_agreed or (self.is_linearizable and is_current and not self.is_whole)
 
     @property
     def is_agreed(self) -> bool:
@@ -52,7 +59,7 @@ async def wait_settled(
     since_s, unchanged_s = trio.current_time(), 0.0
     deadline = since_s + max(context.patience_s, disputed_s)
     while not (found.is_agreed and found.is_whole):
-        if unchanged_s >= (context.patience_s * _AGREED_SHARE if found.is_agreed else disputed_s):
+        if unchanged_s >= (context.patience_s * _AGREED_SHARE if found.is_conclusive else disputed_s):
             break
         await trio.sleep(min(_POLL_S + unchanged_s / 10, _POLL_MAX_S))
         started_s, previous = trio.current_time(), found

@@ -52,6 +52,25 @@ def test_a_replica_that_lags_has_lost_nothing_and_only_promises_are_judged():
     assert (result.verdict, result.checks.lost_writes, result.checks.linearizable) == ("pass", 0, None)
 
 
+class Backfilling(Store):
+    """server-3 gets the first element three seconds after it is first read there."""
+
+    methods = ("read", "write")
+    asked_s = None
+
+    def read(self, node, key):
+        if node == "server-3" and key == next((one for one in self.values if "set" in one and "trial" not in one), ""):
+            self.asked_s = self.asked_s or self.now_s
+            if self.now_s < self.asked_s + 3:
+                return None
+        return self.values.get(key)
+
+
+def test_only_a_store_that_is_not_linearizable_gets_time_to_fill_a_gap():
+    assert run(Backfilling(), "durable").result.verdict == "pass"
+    assert run(Backfilling(), "durable", "linearizable").result.convicted_by == ["convergence"]
+
+
 def test_an_experiment_may_expect_a_violation():
     result = run(Lagging(1), "linearizable", expect=Expect(conviction=Conviction(by="linearizability"))).result
     assert result.verdict == "pass"

@@ -9,15 +9,18 @@ import pytest
 from msgspec.structs import replace
 
 from ha.fuzz.search import Limits
-from ha.fuzz.system_outcome import Outcome
-from ha.fuzz.system_schedules import Schedules
+from ha.fuzz.system_outcome import Outcome, outcome_of
+from ha.fuzz.system_schedules import Schedules, with_faults
 from ha.fuzz.system_search import Case, SystemSearch
+from ha.history import LeaderClaim, NodeReady
+from ha.history.events import Wait
 from ha.history.log_kinds import kind_of_line
-from ha.spec import Fault, Scenario
+from ha.spec import Fault, Scenario, Target
 from ha.spec.faults import FAULT_KINDS
 from ha.spec.load import load, scenario
 from ha.spec.problems import SpecError
 from ha.spec.write import dump
+from tests.unit.custom import fake_systems
 from tests.unit.spec.conftest import SYSTEM
 
 PASS, LOST = Outcome(verdict="pass"), Outcome(verdict="fail", kinds=["durability"], reason="Lost.")
@@ -89,7 +92,8 @@ def test_faults_last_from_far_below_to_above_the_measured_failover(failover_s: f
     schedules = Schedules(only("stop"), 0, {})
     schedules.learn(first := schedules.draw(0, 0), attested(first, failovers_s=[failover_s]))
     shares = [fault.for_s / failover_s for fault in schedules.draw(1, 60 * failover_s).experiment.faults]
-    assert min(shares) < 0.1 < 1.5 < max(shares) <= 3
+    assert min(shares) < 0.1
+    assert 1.5 < max(shares) <= 3
 
 
 def test_damage_needs_consent_and_stays_on_a_minority() -> None:
@@ -154,6 +158,21 @@ def test_another_outcome_does_not_shrink_and_new_runs_give_the_rate(other: Outco
 def test_shrinking_has_a_time_limit_and_only_the_first_of_a_kind_gets_it() -> None:
     first, second = search(lambda _: LOST, seeds=2, keep_going=True, shrink_s=30).failures
     assert (first.tried, second.tried, second.repeats) == (3, 0, [])
+
+
+def test_an_outcome_measures_the_system_and_needs_a_fault_that_had_an_effect() -> None:
+    kill = Fault(fault="kill", target=Target(select="old-leader"), when="recovered", until="new-leader")
+    spec, run = with_faults(system(), [kill]), fake_systems.run(fake_systems.Store(), "durable")
+    wait = Wait(moment="new-leader", waited_s=1.0, has_come=True)
+    record = replace(run.result.faults[0], entry=0, injected_s=1.0, undone_s=2.0, until=wait)
+    claims = [LeaderClaim(at_s=s, node=f"server-{i}", role="server", leads=True) for s, i in [(0, 1), (2, 3), (3, 3)]]
+    events = [*claims, NodeReady(at_s=2.5, node="server-1", ready=True)]
+    hit, missed = (
+        outcome_of(spec, replace(run, events=events, result=replace(run.result, faults=[one])), [])
+        for one in (record, replace(record, evidence={"server-1": {"already": "down"}}))
+    )
+    assert (hit.hits, hit.failovers, hit.failovers_s, hit.starts_s) == ({0: ("kill", "leader")}, 1, [1.0], [0.5])
+    assert (hit.verdict, missed.verdict) == ("pass", "inconclusive")
 
 
 def test_lines_of_one_statement_are_of_one_kind() -> None:
