@@ -15,7 +15,7 @@ from ha.spec.schedule import Fault, Moment, Target, is_call
 from ha.spec.targets import Targets, is_about_leader
 
 TRIGGER, PREVIOUS, OLD_LEADER, OLD_FOLLOWERS = "trigger", "previous", "old-leader", "old-followers"
-_RELATIVE = re.compile(rf"{TRIGGER}|{PREVIOUS}|{OLD_LEADER}|{OLD_FOLLOWERS}|old-follower-\d+")
+_RELATIVE = re.compile(f"{TRIGGER}|{PREVIOUS}|old-.*")
 
 
 def is_relative(select: str, targets: Targets) -> bool:
@@ -103,9 +103,12 @@ def combination(topology: Topology, spec: Experiment, report: Report) -> None:
                 needs = "" if fault.when not in (None, "recovered") else "a 'when' that comes on one node"
             elif select == PREVIOUS:
                 needs = "" if fault.follows and i else "'follows', after another fault"
+            elif not old.get(select):
+                known = ", ".join(one for one, nodes in old.items() if nodes)
+                report(f"faults[{i}].{name}", f"unknown target {select!r}", allowed=known)
+                continue
             else:
                 needs = "" if has_been_quiet else "'when: recovered', here or earlier in its chain"
-                needs = needs if old.get(select) else "more nodes"
             if needs:
                 report(f"faults[{i}].{name}", f"found {select!r}, which needs {needs}", allowed="another target")
 
