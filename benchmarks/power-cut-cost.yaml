@@ -8,6 +8,7 @@ topology: etcd-3
 timings: upstream
 rounds: 5
 duration: 1s
+keys: 10
 cases:
   - {operation: put, clients: 1, at_least: 0.9}
   - {operation: put, clients: 16, at_least: 0.9}

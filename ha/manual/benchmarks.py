@@ -33,7 +33,7 @@ METHODS = {
     "*Busy* adds a busy loop per core. Each measurement lasts only 1.5 s. More cores favour etcd, because our member "
     "has one thread. etcd also writes a database file. Ours is furthest behind with one client, where each request "
     "costs a round of Raft messages in Python. With many it batches up to 128 calls, and encoding limits it.",
-    "power-cut-cost": "As store-throughput, but *ours* is the real etcd too, with its syncs intercepted for "
+    "power-cut-cost": "As store-throughput, with ten keys. *Ours* is the real etcd too, ready for "
     "[power cuts](../systems/power-cuts.md).",
     "power-cuts": "[Power cuts](../systems/power-cuts.md#real-systems) has the settings of each system.",
     "checker": "The histories are generated in memory, so the times exclude reading a file. Histories with revisions "
