@@ -43,11 +43,11 @@ class Move(NamedTuple):
 
 
 class Pace(NamedTuple):
-    """The times of a system. `patience_s`: the longest wait for a failover."""
+    """The times of a system. `failover_limit_s`: the longest wait for a failover."""
 
     failover_s: float
     start_s: float
-    patience_s: float
+    failover_limit_s: float
 
 
 def targets(system: SystemSpec) -> dict[str, Target]:
@@ -115,9 +115,9 @@ class Episodes:
     def depose(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         """Let a successor serve while clients still reach the old leader. They may first have to time out."""
         linger_s = round(min(self.system.client.timeout_s, 5) + 0.3, 2)
-        yield self._fault(kind, target, until=self._failover, for_s=self.pace.patience_s, linger_s=linger_s)
+        yield self._fault(kind, target, until=self._failover, for_s=self.pace.failover_limit_s, linger_s=linger_s)
 
-    def partly(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+    def partial_partition(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         """Cut one link or one direction, so that the nodes disagree about who is alive."""
         peer = _FOLLOWER if target == _LEADER else _LEADER
         ways: list[dict[str, Any]] = [{"source": peer}, {"direction": "inbound"}, {"direction": "outbound"}]
@@ -159,7 +159,7 @@ class Episodes:
             up_s = self._between(self.pace.start_s / 2, self.pace.start_s + 1.5 * self.pace.failover_s)
             yield self._fault(kind, target, follows="end", at_s=up_s, for_s=_BRIEF_S)
 
-    def twice(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+    def second_crash(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         """A bad repair of a file shows only when the writes after it are recovered too."""
         yield self._fault(kind, target, for_s=_BRIEF_S)
         yield from after_recovery([self._crash(target)], self._between(0.1, 0.5))
@@ -169,7 +169,7 @@ class Episodes:
         followers = [one for one in self._followers if one != target]
         yield from self._change_majority(kind, target, followers if target == _LEADER else [*followers, _LEADER], 0)
 
-    def comeback(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+    def returning_leader(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         """As `quorum`, but the node that lags is a deposed leader with an unreplicated tail."""
         failover_s = max(1.5 * self.pace.failover_s, min(self.system.client.timeout_s, 5))
         yield from self._change_majority(kind, target, [_LEADER, *self._followers[1:]], failover_s)
@@ -267,14 +267,14 @@ _Pattern = Callable[[Episodes, FaultName, Target], Iterator[Fault]]
 PATTERNS: Mapping[str, tuple[_Pattern, tuple[FaultName, ...], tuple[str, ...]]] = {
     "alone": (Episodes.alone, (), ()),
     "failover": (Episodes.depose, _ABSENCES, ("leader",)),
-    "partly": (Episodes.partly, ("partition",), ("leader", "follower")),
+    "partial partition": (Episodes.partial_partition, ("partition",), ("leader", "follower")),
     "lease": (Episodes.lease, ("clock-offset",), ("leader", "followers")),
     "succession": (Episodes.succession, (*_ABSENCES, "power-cut"), ("leader",)),
     "election": (Episodes.election, ("kill", "power-cut"), ("followers",)),
     "flapping": (Episodes.flapping, ("kill", "power-cut"), ("leader", "all")),
-    "twice": (Episodes.twice, ("torn-write",), ("all",)),
+    "second crash": (Episodes.second_crash, ("torn-write",), ("all",)),
     "quorum": (Episodes.quorum, ("power-cut", "disk-error", "kill"), ("leader", "follower")),
-    "comeback": (Episodes.comeback, ("power-cut", "kill", "partition"), ("follower",)),
+    "returning leader": (Episodes.returning_leader, ("power-cut", "kill", "partition"), ("follower",)),
     "lag": (Episodes.lag, ("kill", "partition"), ("leader", "follower")),
     "catch-up": (Episodes.catch_up, ("power-cut", "kill"), ("follower",)),
     "crash point": (Episodes.crash_point, CRASHES, ("all",)),
@@ -284,13 +284,13 @@ FIRST = (
     Move("alone", "power-cut", "all"),
     Move("failover", "partition", "leader"),
     Move("quorum", "power-cut", "follower"),
-    Move("twice", "torn-write", "all"),
+    Move("second crash", "torn-write", "all"),
     Move("failover", "kill", "leader"),
     Move("alone", "disk-error", "all"),
     Move("quorum", "power-cut", "leader"),
     Move("lease", "clock-offset", "leader"),
     Move("lag", "kill", "follower"),
     Move("succession", "partition", "leader"),
-    Move("comeback", "partition", "follower"),
+    Move("returning leader", "partition", "follower"),
 )
 """These expose the most common defects, and measure the system's times."""

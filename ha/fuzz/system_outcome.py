@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from math import inf
 
 import msgspec
 
 from ha.chaos.description import describe_target
 from ha.chaos.injector import has_seen
-from ha.fuzz.system_episodes import CRASHES
+from ha.fuzz.system_episodes import CRASHES, DISK_FAILURES
 from ha.history import ComponentExit, LeaderClaim, NodeReady, PhaseEvent
 from ha.history.log_kinds import kind_of_line
 from ha.history.result import Run, Verdict
 from ha.spec import Checker, Fault, Scenario
+from ha.spec.custom.system import PROMISES
 
 _LOG_LINES_MAX = 5000
 """Of each node. A program may log every request."""
@@ -59,7 +60,11 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
         for entry, one in records.items()
         if one.attested and not all(has_seen(one.evidence, node, "already") for node in one.nodes)
     }
-    is_untested = result.verdict == "pass" and faults and not hits
+    injected = [entry for entry in sorted(records) if records[entry].nodes]
+    inconclusive_reason = "No fault is attested." if result.verdict == "pass" and faults and not hits else ""
+    has_broken_promise = any(kind.checker in result.convicted_by for kind in PROMISES.values())
+    if result.verdict == "fail" and not has_broken_promise and _lacks_restart(faults, injected):
+        inconclusive_reason = "The run ended between a fault of a disk and the restart that a program may need."
     firsts = {entry: records[entry] for entry in sorted(records) if faults[entry].when == "recovered"}
     spans_s = pairwise([*(one.injected_s for one in firsts.values()), inf])
     claims = [e for e in run.events if isinstance(e, LeaderClaim) and e.leads and e.role == system.leader_role]
@@ -67,14 +72,14 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
     phases_s = {event.phase: event.at_s for event in run.events if isinstance(event, PhaseEvent)}
     deposed = [one.until for entry, one in firsts.items() if faults[entry].until == "new-leader"]
     return Outcome(
-        verdict="inconclusive" if is_untested else result.verdict,
+        verdict="inconclusive" if inconclusive_reason else result.verdict,
         kinds=result.convicted_by,
-        reason="No fault is attested." if is_untested else result.reason,
+        reason=inconclusive_reason or result.reason,
         directory=directory,
         notes=result.notes,
         reached=len(records),
         hits=hits,
-        suspect=max((entry for entry, one in records.items() if one.injected_s <= violated_s), default=0),
+        suspect=max((entry for entry in injected if records[entry].injected_s <= violated_s), default=0),
         behaviours={i: sorted(set(_behaviours(run, claims, *span))) for i, span in zip(firsts, spans_s, strict=True)},
         log_kinds=sorted({kind_of_line(line) for log in logs for line in log.splitlines()[-_LOG_LINES_MAX:]}),
         failovers=sum(a.node != b.node for a, b in pairwise(claims)),
@@ -82,6 +87,13 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
         starts_s=list(_starts_s(run)),
         overhead_s=result.duration_s - phases_s.get("recovery", result.duration_s) + phases_s.get("faults", 0),
     )
+
+
+def _lacks_restart(faults: list[Fault], injected: list[int]) -> bool:
+    """Report whether the limit of the run cut off a crash that directly follows the last failure of a disk."""
+    last = max((entry for entry in injected if faults[entry].fault in DISK_FAILURES), default=len(faults))
+    crashes = takewhile(lambda i: faults[i].fault in CRASHES and not faults[i].when, range(last + 1, len(faults)))
+    return any(entry not in injected for entry in crashes)
 
 
 def _target(fault: Fault, *, has_leader: bool) -> str:

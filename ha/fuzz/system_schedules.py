@@ -1,6 +1,6 @@
 """Chooses the episodes of each run of a search in a System, and learns from the outcomes.
 
-Every move is dealt once before any is dealt again, also among runs side by side. After that, a move is the more likely
+Every move is drawn once before any is drawn again, also among runs side by side. After that, a move is the more likely
 the more often it has shown new behaviour. Only schedules that a correct system must survive are drawn.
 """
 
@@ -92,9 +92,9 @@ class Schedules:
             **dict.fromkeys(system.fuzz.exclude, "in fuzz.exclude"),
         }
         self._outcomes: list[Outcome] = []
-        self._dealt: dict[int, list[tuple[Move, range]]] = {}
+        self._pending: dict[int, list[tuple[Move, range]]] = {}
         """By the seed of a run under way: its moves, with the positions of their faults."""
-        self._deals, self._tries, self._gains = Counter[Move](), Counter[Move](), defaultdict[Move, float](float)
+        self._draws, self._tries, self._gains = Counter[Move](), Counter[Move](), defaultdict[Move, float](float)
         self._covered: set[Move] = set()
         self._seen: set[str] = set()
         random = Random(seed)
@@ -114,13 +114,13 @@ class Schedules:
         episodes, drawn = Episodes(self._system, pace, random, self._left_out), list[tuple[Move, list[Fault]]]()
         while not drawn or length_s > 0:
             move = self._choose(random)
-            self._deals[move] += 1
+            self._draws[move] += 1
             if episode := self._fit(episodes, move):
                 drawn.append((move, episode))
                 length_s -= _expected_s(episode, pace)
         faults: list[Fault] = []
-        for move, episode in sorted(drawn, key=lambda one: _lateness(*one)):
-            self._dealt.setdefault(seed, []).append((move, range(len(faults), len(faults) + len(episode))))
+        for move, episode in sorted(drawn, key=lambda one: _order_in_run(*one)):
+            self._pending.setdefault(seed, []).append((move, range(len(faults), len(faults) + len(episode))))
             faults += episode
         workloads = self._workloads(random, has_lag=any(move.pattern in ("lag", "catch-up") for move, _ in drawn))
         experiment = replace(self._base.experiment, name=f"fuzz-{seed}", workloads=workloads)
@@ -130,20 +130,20 @@ class Schedules:
     def learn(self, scenario: Scenario, outcome: Outcome) -> None:
         """A move that had no effect, or whose run has no verdict, is not covered. It gets a second turn."""
         assert scenario.seed is not None
-        dealt, faults = self._dealt.pop(scenario.seed), scenario.experiment.faults
+        drawn, faults = self._pending.pop(scenario.seed), scenario.experiment.faults
         self._outcomes.append(replace(outcome, behaviours={}, log_kinds=[]))
         has_new_lines = not self._seen.issuperset(outcome.log_kinds)  # logs have no common format for times
         self._seen.update(outcome.log_kinds)
-        for move, entries in dealt:
+        for move, entries in drawn:
             behaviours = {one for entry in entries for one in outcome.behaviours.get(entry, ())}
-            self._gains[move] += bool(behaviours - self._seen) + has_new_lines / len(dealt)
+            self._gains[move] += bool(behaviours - self._seen) + has_new_lines / len(drawn)
             self._seen |= behaviours
             self._tries[move] += entries[0] < outcome.reached
             has_hit = any(entry in outcome.hits and faults[entry].fault == move.kind for entry in entries)
             if has_hit and outcome.verdict != "inconclusive":
                 self._covered.add(move)
             elif self._tries[move] < 2 and move not in self._covered:
-                self._deals[move] = 0
+                self._draws[move] = 0
 
     def coverage(self) -> Coverage:
         judged = [one for one in self._outcomes if one.verdict != "inconclusive"]
@@ -186,19 +186,19 @@ class Schedules:
         return Pace(max(0.2, failover_s), start_s, round(2 + 4 * failover_s, 1))
 
     def _choose(self, random: Random) -> Move:
-        if fresh := [move for move in self._moves if not self._deals[move]]:
+        if fresh := [move for move in self._moves if not self._draws[move]]:
             return min(fresh, key=lambda move: self._tries[move] > 0 and move not in FIRST)
-        weights = [_weight(move) * (0.5 + self._gains[move]) / self._deals[move] for move in self._moves]
+        weights = [_weight(move) * (0.5 + self._gains[move]) / self._draws[move] for move in self._moves]
         return random.choices(self._moves, weights)[0]
 
     def _fit(self, episodes: Episodes, move: Move) -> list[Fault]:
         """Draw an episode that the system must survive. Empty: there is none."""
         for _ in range(_DRAWS_MAX):
-            if self._is_fair(faults := episodes.draw(move)):
+            if self._is_allowed(faults := episodes.draw(move)):
                 return faults if is_valid(with_faults(self._base, faults)) else []
         return []
 
-    def _is_fair(self, faults: Sequence[Fault]) -> bool:
+    def _is_allowed(self, faults: Sequence[Fault]) -> bool:
         if any(one.fault in self._left_out or (one.counts_calls and not self._can_count_calls) for one in faults):
             return False
         losses = DAMAGE if self._system.survives_any_crash else (*DAMAGE, *_ENDS_PROGRAM)
@@ -226,7 +226,7 @@ class Schedules:
         return [replace(one, **changes[one.type]) for one in light]
 
 
-def _lateness(move: Move, faults: Sequence[Fault]) -> tuple[bool, bool]:
+def _order_in_run(move: Move, faults: Sequence[Fault]) -> tuple[bool, bool]:
     """Only the end of a run compares all nodes. A restart or an election could first repair one that is wrong."""
     return move.pattern == "lag", not any(fault.fault in _ENDS_PROGRAM for fault in faults)
 

@@ -175,6 +175,18 @@ def test_an_outcome_measures_the_system_and_needs_a_fault_that_had_an_effect() -
     assert (hit.verdict, missed.verdict) == ("pass", "inconclusive")
 
 
+def test_a_store_may_refuse_work_if_the_run_ends_before_the_restart_after_a_disk_error() -> None:
+    faults = [Fault(fault=kind, target=Target(select="all")) for kind in ("disk-error", "power-cut")]
+    spec, run = with_faults(system(), faults), fake_systems.run(fake_systems.Store(), "durable")
+
+    def verdict(injected: int, checker: str) -> str:
+        records = [replace(run.result.faults[0], entry=entry) for entry in range(injected)]
+        result = replace(run.result, verdict="fail", convicted_by=[checker], faults=records)
+        return outcome_of(spec, replace(run, result=result), []).verdict
+
+    assert [verdict(1, "ready"), verdict(2, "ready"), verdict(1, "durability")] == ["inconclusive", "fail", "fail"]
+
+
 def test_lines_of_one_statement_are_of_one_kind() -> None:
     elected = kind_of_line("10:00:01 8e9e05c5 became leader at term 2")
     assert elected == kind_of_line("10:07:44 fd422379 became leader at term 13")
