@@ -14,7 +14,7 @@ import msgspec
 
 _BUSY_SHARE = 0.85
 """Of the processors. The rest is for restarts, final reads and checkers."""
-_MEMORY_SHARE = 0.85
+_MEMORY_SHARE = 0.9
 """The rest is for the search itself, and for peaks between two measurements."""
 _BYTES_PER_CORE = 1 << 30
 _JOBS_MAX = 64

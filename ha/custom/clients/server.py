@@ -27,7 +27,7 @@ import msgspec
 from ha.check.summary import CONFLICT
 from ha.client import ConflictError, DefiniteError, Step, Target
 from ha.custom.clients.classes import ClientClassError, check_class, load_class, methods_of
-from ha.custom.clients.messages import OPEN, Call, Response, encode
+from ha.custom.clients.messages import OPEN, STATELESS, Call, Response, encode
 
 _ERROR_CHARACTERS = 300
 _VALUE_CHARACTERS = 256
@@ -57,7 +57,7 @@ class _Instance:
             text = f"{type(error).__name__}: {_one_line(error)}"
             is_expected = ":" not in self._name or isinstance(error, OSError)
             sys.stderr.write(f"{call.method}: {text}\n" if is_expected else traceback.format_exc())
-            return Response("info", error=text, is_reusable=may_reopen or self._name == "http")
+            return Response("info", error=text, is_reusable=may_reopen or self._name in STATELESS)
 
     def _perform(self, call: Call) -> object:
         if call.method == OPEN:

@@ -1,3 +1,4 @@
+import socket
 import sys
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -179,6 +180,26 @@ async def test_http_takes_only_2xx_and_404_of_a_read_for_a_response(ip):
             assert (await session.call("write", "incomplete", "v")).outcome == "info"
             assert (await session.call("read", "incomplete")).outcome == "info"
             assert (await session.call("read", "200")).outcome == "info"  # as if the server died before the body
+
+
+async def test_the_late_response_of_an_http_client_reaches_no_other_call(ip, monkeypatch):
+    monkeypatch.setattr("ha.custom.workloads.sessions._GIVE_UP_S", 60)
+    async with sessions(ip, system_of("http", port=8000, read="GET /kv/{key}", write="POST /kv/{key}")) as new:
+        session = new()
+        await session.connect(60)
+        async with trio.open_nursery() as nursery:
+            silent = socket.create_server((ip, 8000))
+
+            async def close_after_the_timeout():
+                await trio.lowlevel.wait_readable(silent)
+                await trio.sleep(0.3)
+                silent.close()
+
+            nursery.start_soon(close_after_the_timeout)
+            response = await session.call("read", "x", timeout_s=0.3)
+        assert (response.outcome, response.is_reusable) == ("info", True)
+        with http_server(ip):
+            assert await session.call("read", "x") == Response("ok", None)
 
 
 async def test_an_idle_http_client_does_not_block_a_server_with_one_thread(ip):
