@@ -28,10 +28,11 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple, get_args
 
 from ha.check.claims import LIMITS, NOT_MEASURED, OF_REPAIRS, TIMED
-from ha.history.result import Claim, FaultRecord, Loss, Verdict
+from ha.history.result import Claim, FaultRecord, Loss, NodeRecord, Verdict
 from ha.spec import Checker, Conviction
 from ha.spec.expect import CLUSTER
 
+UNREACHED_DATA = "no power cut hit a program that had synced a file in {data}"
 OF_DATA = ("linearizability", "durability", "transactions")
 """Checkers of the data of clients. The measurement of such a broken claim is a sentence."""
 
@@ -88,6 +89,20 @@ def decide(
         return Decision("fail", reason, convicted_by)
     reason = _reason_of_pass(claims, promises, expected_down, [claim.checker for claim in unobserved], loss)
     return Decision("pass", reason, convicted_by)
+
+
+def cuts_reached_data(faults: Sequence[FaultRecord], nodes: Sequence[NodeRecord]) -> bool | None:
+    """Report whether a power cut hit a program that had synced its data. None: other nodes may have kept the data.
+
+    If data survives a cut of all nodes without any sync, it was somewhere that the cut does not reach.
+    """
+    cuts = [
+        {node: seen.get("has_synced") for node, seen in fault.evidence.items() if isinstance(seen, dict)}
+        for fault in faults
+    ]
+    if any(True in cut.values() for cut in cuts):
+        return True
+    return False if any(all(cut.get(node.name) is False for node in nodes) for cut in cuts) else None
 
 
 def _is_excused(checker: Checker, expected_down: Sequence[str]) -> bool:

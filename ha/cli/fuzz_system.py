@@ -15,6 +15,7 @@ import trio
 from rich.text import Text
 
 from ha.chaos.injector import describe
+from ha.check.verdict import UNREACHED_DATA
 from ha.cli.console import progress_console
 from ha.cli.fuzz_case import Reply, Task, run_case, run_case_here
 from ha.cli.fuzz_runner import Runner
@@ -188,6 +189,8 @@ def _inconclusive_reason(runner: Runner) -> str | None:
         return "a run failed next to other clusters, and has not failed alone"
     if not _attested(runner.search):
         return "no fault is attested"
+    if runner.search.cuts_reached_data is False:
+        return UNREACHED_DATA
     return None if verdicts["pass"] > verdicts["inconclusive"] else "too few runs passed"
 
 

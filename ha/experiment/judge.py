@@ -43,6 +43,7 @@ from ha.history.watch import WatchRecord
 from ha.spec import Checker, Conviction, Scenario
 from ha.spec.comparison import SettlingExperiment
 from ha.spec.durations import format_duration
+from ha.spec.faults import POWER_CUTS
 from ha.spec.kubernetes.certificates import EXPIRY
 from ha.spec.workloads import by_name
 from ha.system import System
@@ -169,6 +170,13 @@ def _until_notes(faults: Sequence[FaultRecord]) -> Iterator[str]:
         yield f"{what} during {during}. If the system needs more time, set a longer 'for' in the experiment."
 
 
+def _flip_notes(faults: Sequence[FaultRecord]) -> Iterator[str]:
+    """Most programs read their files only when they start."""
+    kinds = {fault.fault for fault in faults}
+    if "bit-flip" in kinds and kinds.isdisjoint(("kill", "stop", "restart", *POWER_CUTS)):
+        yield "The program may never have read the flipped bit. Add a kill of its node during the bit-flip."
+
+
 def _examine(
     system: System, run: RecordedRun, observed: Observed, limits: list[Claim], repaired: Repair | None, *, is_real: bool
 ) -> _Examined:
@@ -188,6 +196,7 @@ def _examine(
     notes += _overdue_notes(observed)
     if run.scenario.experiment.missed_faults != "ignored":
         notes += _until_notes(run.faults)
+        notes += _flip_notes(run.faults) if standards.promises(run.scenario) and decision.verdict == "pass" else ()
     notes += _limit_notes(run)
     return _Examined(decision, standards.listed(claimed), checks, notes, busy.sign if busy else None, down)
 
@@ -283,9 +292,12 @@ def _decide(
     problems = idle_workloads(run.load, run.load_start_s, run.load_end_s, _allowed_pauses_s(standards, run.scenario))
     if busy is not None and busy.is_distorting:
         problems.insert(0, busy.reason)
+    missed = list(verdict.missed(run.faults, _faults_planned(run)))
+    if standards.promises(run.scenario) and verdict.cuts_reached_data(run.faults, run.nodes) is False:
+        missed.append(f"The disks were not tested: {verdict.UNREACHED_DATA}.")
     return verdict.decide(
         before=[*_artefacts(run), *problems, *standards.unserved(run)],
-        during=[] if experiment.missed_faults == "ignored" else list(verdict.missed(run.faults, _faults_planned(run))),
+        during=[] if experiment.missed_faults == "ignored" else missed,
         claims=claimed,
         overload=busy.reason if busy else None,
         conviction=_expected_violation(run.scenario),

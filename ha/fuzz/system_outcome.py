@@ -10,6 +10,7 @@ import msgspec
 
 from ha.chaos.description import describe_target
 from ha.chaos.injector import has_seen
+from ha.check.verdict import cuts_reached_data
 from ha.fuzz.system_episodes import CRASHES, DISK_FAILURES
 from ha.history import ComponentExit, LeaderClaim, NodeReady, PhaseEvent
 from ha.history.log_kinds import kind_of_line
@@ -33,6 +34,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     """How many faults had their turn."""
     hits: dict[int, tuple[str, str]] = {}
     """By entry: kind and target of each attested fault, unless its nodes were down already."""
+    cuts_reached_data: bool | None = None
     suspect: int = 0
     """The last entry before the violation."""
     behaviours: dict[int, list[str]] = {}
@@ -79,6 +81,7 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
         notes=result.notes,
         reached=len(records),
         hits=hits,
+        cuts_reached_data=cuts_reached_data(result.faults, result.nodes),
         suspect=max((entry for entry in injected if records[entry].injected_s <= violated_s), default=0),
         behaviours={i: sorted(set(_behaviours(run, claims, *span))) for i, span in zip(firsts, spans_s, strict=True)},
         log_kinds=sorted({kind_of_line(line) for log in logs for line in log.splitlines()[-_LOG_LINES_MAX:]}),

@@ -121,6 +121,7 @@ class SystemSearch:
     ) -> None:
         self.base, self.limits, self._now_s, self.jobs = base, limits, now_s, jobs
         self.verdicts = Counter[Verdict]()
+        self.cuts_reached_data: bool | None = None
         """Of the drawn schedules."""
         self.failures: list[SystemFailure] = []
         self._deadline_s = now_s() + (limits.budget_s or inf)
@@ -151,6 +152,8 @@ class SystemSearch:
         if case.purpose != "search":
             return None
         self.verdicts[outcome.verdict] += 1
+        if outcome.cuts_reached_data is not None:
+            self.cuts_reached_data = self.cuts_reached_data or outcome.cuts_reached_data
         if outcome.verdict == "pass" and outcome.overhead_s:
             self._overheads_s.append(outcome.overhead_s)
         self._schedules.learn(case.scenario, outcome)

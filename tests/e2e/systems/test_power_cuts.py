@@ -12,12 +12,12 @@ CUT = {"fault": "power-cut", "target": "all", "at": "0.8s", "for": "0.1s"}
 TEAR = CUT | {"fault": "torn-write", "when": {"sync": 2}}
 
 
-def store(directory, defect, faults, **fields):
+def store(directory, defect, faults, set_up="", **fields):
     require_namespaces()
     role = {
         "count": 1,
         "command": [sys.executable, "-S", "{here}/log_server.py", defect],
-        "setup": ["sh", "-c", """echo '["set-up", "done"]' > log"""],
+        "setup": ["sh", "-c", f"""{set_up}echo '["set-up", "done"]' > log"""],
         "ready": {"tcp": 8000},
     }
     experiment = {"duration": f"{1 + len(faults)}s", "faults": faults}
@@ -26,6 +26,12 @@ def store(directory, defect, faults, **fields):
 
 def test_a_store_that_syncs_and_checks_its_log_passes(tmp_path):
     passing_run(store(tmp_path, "none", [TEAR, CUT | {"follows": "end"}]), tmp_path / "run", seed=1)
+
+
+def test_a_store_whose_log_is_elsewhere_is_inconclusive(tmp_path):
+    system = store(tmp_path, "no-sync", [CUT], set_up=f"ln -s {tmp_path}/elsewhere log; ")
+    done = ha("run", system, "--out", tmp_path / "run")
+    assert (done.returncode, "{data}" in done.stdout) == (3, True), done.stdout + done.stderr
 
 
 @pytest.mark.parametrize(

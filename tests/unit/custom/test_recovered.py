@@ -2,11 +2,13 @@
 
 from random import Random
 
+import msgspec
 import pytest
 import trio
 
 from ha.client import ConflictError, DefiniteError
 from ha.custom.stability import Stability
+from ha.experiment.judge import _flip_notes, fault_records
 from ha.history import ComponentExit, FaultEvent, NodeReady, PhaseEvent
 from ha.spec import Expect
 from tests.unit.custom.fake_systems import FAULT_S, LOAD_S, NODES, Store, run
@@ -236,6 +238,20 @@ def test_only_the_node_with_the_damaged_disk_may_keep_exiting(damaged, verdict):
 def test_a_hang_proves_nothing_if_a_deadline_was_not_shifted(evidence, verdict):
     events = [fault_for_good("clock-offset", "server-3", **evidence)]
     assert run(Refusing(["server-3"]), "durable", events=events).result.verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("synced", "verdict"), [([False] * 3, "inconclusive"), ([False, True, False], "pass"), ([False], "pass")]
+)
+def test_data_that_survives_a_cut_of_all_nodes_without_a_sync_was_not_tested(synced, verdict):
+    evidence = {node: {"has_synced": one} for node, one in zip(NODES, synced, strict=False)}
+    cut = msgspec.structs.replace(fault_for_good("power-cut", "server-1"), evidence=evidence)
+    assert run(Store(), "durable", events=[cut]).result.verdict == verdict
+
+
+def test_a_flipped_bit_without_a_restart_gets_a_note():
+    flip, kill = (fault_records([fault_for_good(kind, "server-1")]) for kind in ("bit-flip", "kill"))
+    assert [len(list(_flip_notes(faults))) for faults in (flip, flip + kill)] == [1, 0]
 
 
 def test_readiness_that_keeps_getting_lost_is_no_recovery():

@@ -75,6 +75,12 @@ def test_a_schedule_is_a_valid_file_that_the_seed_decides(nodes: int) -> None:
     assert load(Path("drawn.yaml")) == first == again
 
 
+@pytest.mark.parametrize(("runs", "reached"), [([False, None], False), ([True, False], True), ([None], None)])
+def test_one_power_cut_must_reach_the_data(runs: list[bool | None], *, reached: bool | None) -> None:
+    outcomes = cycle(replace(PASS, cuts_reached_data=one) for one in runs)
+    assert search(lambda _: next(outcomes), seeds=2).cuts_reached_data is reached
+
+
 def test_runs_side_by_side_share_the_moves_and_then_prefer_new_behaviour() -> None:
     schedules = Schedules(only("stop", "reset"), 0, {})
     moves = [schedules.draw(seed, 0).experiment.faults[0] for seed in range(8)]

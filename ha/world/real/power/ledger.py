@@ -67,7 +67,7 @@ class Ledger:
         self._creating: dict[int, tuple[str, int]] = {}
         """By thread: the path and flags of an open that may not have executed yet."""
         self._names: list[NewName] = []
-        self._copies_always = self._may_have_unlinked = self._has_synchronous_writes = False
+        self._copies_always = self._may_have_unlinked = self._has_synchronous_writes = self._has_synced = False
         self._limits: dict[str, str] = {}
         self.unseen_syncs = ""
         """Why the program can sync without an intercepted call."""
@@ -86,6 +86,7 @@ class Ledger:
                 and (inode := self._open_files.inode(call.pid, call.arguments[0])) in self._files
             ):
                 self._sync(self._files[inode])  # a shortcut for nearly all calls
+                self._has_synced = True
             else:
                 self._dispatch(call)
         except (FileNotFoundError, NotADirectoryError, ProcessLookupError):
@@ -102,6 +103,7 @@ class Ledger:
             self._forget_unlinked()
             for file in self._targets(call):
                 self._sync(file)
+                self._has_synced = True
         elif call.name in _QUEUES:
             self.unseen_syncs = f"it uses {_QUEUES[call.name]}, whose syncs ha cannot see"
         elif call.name == "pwritev2":
@@ -284,7 +286,8 @@ class Ledger:
         has_commits = self.unseen_syncs or self._has_synchronous_writes or len(files) < len(self._files)
         synced = [(inode, file.synced) for inode, file in files.items() if _may_differ(file)]
         names = [] if has_commits else self._names
-        return Durable(os.fsencode(self._directory), synced, names, bool(self.unseen_syncs), limits)
+        has_synced = self._has_synced or len(files) < len(self._files)
+        return Durable(os.fsencode(self._directory), synced, names, bool(self.unseen_syncs), limits, has_synced)
 
 
 def _copy(file: _File, limit_bytes: int) -> bool:

@@ -66,6 +66,8 @@ class Durable(msgspec.Struct):
     unsynced_names: list[NewName]
     has_unseen_syncs: bool
     limits: list[str]
+    has_synced: bool = False
+    """The program has synced one of its files since it started."""
     syncs_held: int = 0
 
 

@@ -172,11 +172,12 @@ class PowerSupply(Power):
                     killed = await kill()
             if durable is None:
                 limits = ["the program was not running, so it lost nothing"]
-                return {**killed, "limits": limits} if self.covers(node) else killed
+                return {**killed, "has_synced": False, "limits": limits} if self.covers(node) else killed
             tear = None if tear_seed is None else Random(tear_seed)  # noqa: S311  (reproducible on purpose)
             files = await trio.to_thread.run_sync(lose_unsynced, durable, tear)
         return {
             **killed,
+            "has_synced": durable.has_synced,
             "syncs_held": durable.syncs_held,
             "bytes_lost": sum(effect.get("lost", 0) for effect in files.values()),
             "files": dict(sorted(files.items(), key=lambda one: -one[1].get("lost", 0))[:_LISTED_FILES]),

@@ -66,6 +66,8 @@ async def test_only_the_wrong_ways_of_writing_lose_records(tmp_path: Path) -> No
         evidence = dict(zip(RIGHT | WRONG, await gather(Writer.cut, group), strict=True))
     assert [one.node for one in group if one.has_lost()] == list(WRONG)
     assert [node for node, seen in evidence.items() if "limits" in seen] == ["aio"]
+    unsynced = [node for node, seen in evidence.items() if not seen["has_synced"]]
+    assert not set(unsynced) & set(RIGHT)
     assert evidence["overwrites-once"]["files"]["old"] == {"lost": RECORD_BYTES}
 
 
