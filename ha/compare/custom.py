@@ -22,7 +22,7 @@ class CustomPlan(Plan):
 
     def full_load(self, topology: Topology) -> list[Workload]:
         assert topology.system is not None
-        return [replace(one, rate_per_s=None) for one in default_workloads(topology.system)]
+        return [replace(one, rate_per_s=None) for one in default_workloads(topology.system, is_light=True)]
 
 
 class CustomWording(Wording):

@@ -22,6 +22,8 @@ _WORKLOADS = {
 """The defaults. Each has a rate, because a closed loop starves the nodes. Few keys make conflicts likely."""
 _CONFLICTING = Workload(type="list-append", clients=10, rate_per_s=1000, keys=5)
 """Transactions conflict only if they overlap. Few systems reach this rate, so it fits no experiment with limits."""
+_CONFLICTING_MAX_S = 600.0
+"""A run keeps every request in memory, so a longer load gets the light workload."""
 
 
 class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -47,9 +49,10 @@ class SystemExperiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     def on(self, system: SystemSpec) -> Experiment:
         """Return the whole experiment."""
         has_limits = bool(self.expect.unavailability or self.expect.degradation or self.expect.recovery)
+        is_long = self.duration_s > _CONFLICTING_MAX_S and not any(fault.follows for fault in self.faults)
         implied = {
             "claim": self.claim or f"{system.name} keeps its promises: {', '.join(system.promises)}.",
-            "workloads": self.workloads or default_workloads(system, is_light=has_limits),
+            "workloads": self.workloads or default_workloads(system, is_light=has_limits or is_long),
         }
         return Experiment(**{**asdict(self), **implied}, topologies=[system.name])
 

@@ -278,6 +278,13 @@ def test_the_commented_fields_of_init_are_valid(tmp_path: Path) -> None:
     assert spec.experiment.faults[0].fault == "pause"
 
 
+@pytest.mark.parametrize(("duration", "rate_per_s"), [("30s", 1000), ("3h", 50)])
+def test_the_default_transactions_fit_a_long_run(write, duration, rate_per_s) -> None:
+    text = SYSTEM.partition("client:")[0] + "client: {type: etcd}\npromises: [serializable]\n"
+    spec = scenario(write("store.yaml", text + f"experiment: {{duration: {duration}, faults: []}}"))
+    assert spec.experiment.workloads[0].rate_per_s == rate_per_s
+
+
 def test_the_catalogue_finds_systems_among_other_files(
     write, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
