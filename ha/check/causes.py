@@ -42,10 +42,10 @@ def acts_as(fault: FaultRecord | FaultEvent) -> str:
 
     On an embedded program, torn-write cuts no power. It is a disturbance of the disk, as its evidence shows.
     """
-    is_cut = fault.fault in POWER_CUTS and not any(
-        isinstance(seen, dict) and seen.keys() & {"in_force", "lifted"} for seen in fault.evidence.values()
-    )
-    return "kill" if is_cut else fault.fault
+    if fault.fault not in POWER_CUTS or not fault.evidence:
+        return fault.fault
+    keys = {key for seen in fault.evidence.values() if isinstance(seen, dict) for key in seen}
+    return fault.fault if keys & {"in_force", "lifted"} else "kill"
 
 
 def is_crash(fault: FaultRecord | FaultEvent) -> bool:

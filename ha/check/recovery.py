@@ -230,9 +230,8 @@ def _put_election_first(injection: _Injection, found: Recovery) -> None:
         found.phases_s["raft_election"] = written_s
         return
     # A leader with a failing disk works until it writes there, and one that was frozen or cut off may resume.
-    is_gone = _PHASES_OF[acts_as(fault)] is PHASES and fault.at_s + written_s < _needed_until_s(
-        injection, "raft_election"
-    )
+    needed_until_s = _needed_until_s(injection, "raft_election")
+    is_gone = _PHASES_OF[acts_as(fault)] is PHASES and fault.at_s + written_s < needed_until_s
     if _hit_leader(injection) is not None or not (is_gone or injection.elected_s is not None):
         return
     since_s = injection.in_effect_s if is_gone else inf

@@ -19,10 +19,11 @@ NODE = KILL.nodes[0]
         ("power-cut", {"exited": {"server": 7}}, True),
         ("torn-write", {"exited": {"server": 7}}, True),
         ("torn-write", {"in_force": {"kind": "TornWrite"}}, False),
+        ("torn-write", None, False),
     ],
 )
 def test_a_node_without_power_is_down(name, seen, is_down):
-    fault = replace(KILL, fault=name, evidence={NODE: seen})
+    fault = replace(KILL, fault=name, evidence={NODE: seen} if seen else {})
     assert bool(halted_windows([fault], NODE, "server")) == is_down
     assert ("without power" in describe(SYSTEM, [fault])) == is_down
 
