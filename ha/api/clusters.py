@@ -41,7 +41,6 @@ from ha.spec.vocabulary import (
     TimingsPreset,
 )
 from ha.system.state import SystemState
-from ha.world.real.requirements import require_faults
 
 T = TypeVar("T")
 
@@ -148,7 +147,6 @@ class Cluster:
         __tracebackhide__ = True
         try:
             parsed = build_fault(options | {"fault": fault, "target": target}, self.state.shape, self.addresses)
-            require_faults(self.state.shape, [parsed.fault], "chaos")
         except SpecError as error:
             raise BadInputError(str(error)) from None
         self._record("chaos", *to_words([fault, target], options), "--detach")

@@ -55,7 +55,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     members: dict[str, Address]
     """Client addresses of the etcd members, by node. A member has the name of its node. Dead ones count."""
     intercepted: tuple[str, ...] = ()
-    """Whether faults may hit the disks of etcd members."""
+    """The calls of real etcd members that faults need. See `ha.spec.faults.intercepted_calls`."""
     relayed_members: dict[str, Address] = {}
     """Where real etcd members accept their peers, behind their relays, by node. Empty: there are no relays."""
     balancer_stats: Address | None
@@ -184,7 +184,6 @@ def plan(
     """Plan a cluster. `addresses` are by node name. Without `certificates` the cluster is insecure.
 
     `member_link_faults`: faults may hit links between etcd members. On loopback, real members get relays.
-    `intercepted`: the calls of real etcd members that faults need. See `ha.spec.faults.intercepted_calls`.
     `programs`: launches the programs of the topology, if it has any.
     `spares`: see `ha.spec.machines`. With spare machines, the plan follows the members that the store reports.
     `etcd_binary`: the executable with which real members start, instead of that of the topology.

@@ -129,7 +129,8 @@ def work(connection: Connection, parent: int) -> None:
         except EOFError:
             return
         if call is not None:  # else the recall of a call that has returned
-            connection.send(call[0](*call[1]))
+            function, arguments = call
+            connection.send(function(*arguments))
 
 
 async def wait_recalled() -> None:

@@ -10,7 +10,6 @@ inode.
 
 from __future__ import annotations
 
-import errno
 import os
 from collections.abc import Iterator
 from contextlib import suppress
@@ -19,11 +18,11 @@ from random import Random
 
 from ha.world.real.disk import TEMPORARY
 from ha.world.real.folders import remove_tree, unlock_tree
+from ha.world.real.power.files import CHUNK_BYTES, chunk_offsets
 
 SET_UP_MARK = "set-up"
 """On the disk of a user's program. Older files were written by ha or by the set-up, and not by the program."""
 _BLOCK_BYTES = 4096
-_CHUNK_BYTES = 64 * _BLOCK_BYTES
 
 
 class FlippedBit:
@@ -79,7 +78,7 @@ def flip_bit(disks: Path, process: str | None, random: Random, files: str | None
     while chunks:
         path, start, _ = chunks.pop(random.choices(range(len(chunks)), [count for _, _, count in chunks])[0])
         with suppress(FileNotFoundError, PermissionError, IndexError), path.open("rb") as file:  # it may be gone by now
-            data = os.pread(file.fileno(), _CHUNK_BYTES, start).rstrip(b"\0")
+            data = os.pread(file.fileno(), CHUNK_BYTES, start).rstrip(b"\0")
             offset = random.choice([at for at, byte in enumerate(data, start) if byte])
             return FlippedBit(str(path.relative_to(disks)), path, start + len(data), offset, random.randrange(8))
     return None
@@ -98,16 +97,11 @@ def _written_files(disks: Path, process: str | None, pattern: str | None) -> Ite
 
 def _chunks(path: Path) -> Iterator[tuple[int, int]]:
     """Yield where each chunk with data starts, and how many of its bytes are not zero."""
-    try:
-        with path.open("rb", buffering=0) as file:
-            while True:
-                start = file.seek(file.tell(), os.SEEK_DATA)
-                data = file.read(_CHUNK_BYTES)
-                if count := len(data) - data.count(0):
-                    yield start, count
-    except OSError as error:
-        if error.errno not in (errno.ENXIO, errno.ENOENT, errno.EACCES):  # ENXIO: the end of the data
-            raise
+    with suppress(FileNotFoundError, PermissionError), path.open("rb") as file:  # it may be gone by now
+        for start in chunk_offsets(file.fileno()):
+            data = os.pread(file.fileno(), CHUNK_BYTES, start)
+            if count := len(data) - data.count(0):
+                yield start, count
 
 
 def wipe_files(disks: Path, process: str | None) -> dict[str, int]:

@@ -19,7 +19,7 @@ from ha.spec.timings import FAST, UPSTREAM
 from ha.spec.vocabulary import FaultName
 from ha.world.real import linux, seccomp
 from ha.world.real.external_programs import ExternalProgramError, cached_programs, find_program, version_warning
-from ha.world.real.machine_load import MachineLoad, measure_load, measure_syncs_ms
+from ha.world.real.machine_load import MachineLoad, available, measure_load, measure_syncs_ms
 from ha.world.real.namespaces.probe import probe
 from ha.world.real.requirements import PROBES, fault_refusals
 
@@ -123,8 +123,7 @@ def _check_fault(name: FaultName) -> Finding:
 
 
 def _check_memory() -> Finding:
-    lines = Path("/proc/meminfo").read_text(encoding="utf-8").splitlines()
-    available_mib = next(int(line.split()[1]) // 1024 for line in lines if line.startswith("MemAvailable:"))
+    available_mib = available()[1] >> 20
     found = f"{available_mib} MiB available"
     if available_mib < 512:
         return Finding(what="memory", grade="warning", found=found, advice="stacked-3 takes about 300 MiB")
