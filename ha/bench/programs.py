@@ -31,7 +31,7 @@ def with_programs(spec: B) -> B:
 
         topology = load_topology(spec.topology, world="real" if spec.budget_s else "sim")
         if spec.budget_s and require_runnable(topology, spec.topology).system is None:
-            message = f"{spec.topology} is no System"
+            message = f"{spec.topology} is not a System"
             raise SpecError([Problem(file=spec.name, field="budget", message=message, allowed="cycles")])
         return msgspec.structs.replace(spec, revision=find_commit(spec))
     elif isinstance(spec, Fidelity):

@@ -10,8 +10,8 @@ from math import inf
 import trio
 
 from ha.check.exits import GRACE_S, STOPPED_BY_STEP
+from ha.custom.probe_tracker import ProbeTracker
 from ha.custom.probes import describe_status
-from ha.custom.sightings import Sightings
 from ha.spec.custom.system import SystemSpec
 from ha.system import NodePlan, Supervisor
 from ha.system.logs import log_end
@@ -44,7 +44,7 @@ class SystemSupervisor(Supervisor):
         """For each node, a description of the exits that no fault has asked for."""
         self.given_up: set[str] = set()
         """Nodes whose process has exited, and is not restarted."""
-        self.started, self.leading = Sightings(), Sightings()
+        self.started, self.leading = ProbeTracker(), ProbeTracker()
         self._bad_disks: list[DiskFull | DiskError | BitFlip] = []
         """A bit that could not be repaired stays here: the damage may have been copied."""
         self._mended_at: dict[str, float] = {}

@@ -45,7 +45,9 @@ def experiment(spec: Experiment, report: Report) -> None:
         _check_fields(fault, f"faults[{i}]", report)
         if spec.steps and (fault.follows or fault.when == "recovered"):
             field = "follows" if fault.follows else "when"
-            report(f"faults[{i}].{field}", "chains and quiet periods do not go with steps", allowed="after_step")
+            report(
+                f"faults[{i}].{field}", "chains and quiet periods cannot be combined with steps", allowed="after_step"
+            )
     if spec.has_chain:
         _check_chain(spec, report)
 
@@ -100,7 +102,7 @@ def combination(topology: Topology, spec: Experiment, report: Report) -> None:
             if target is None or not is_relative(select := target.select, targets):
                 continue
             if select == TRIGGER:
-                needs = "" if fault.when not in (None, "recovered") else "a 'when' that comes on one node"
+                needs = "" if fault.when not in (None, "recovered") else "a 'when' other than recovered"
             elif select == PREVIOUS:
                 needs = "" if fault.follows and i else "'follows', after another fault"
             elif not old.get(select):

@@ -95,7 +95,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Moment | MomentName | None,
         Meta(
             description="Inject the fault once, at the first such [moment](../guides/moments.md) after `at`. If the "
-            "moment does not come, the fault is missed."
+            "moment does not occur, the fault is missed."
         ),
     ] = None
     within_s: Annotated[
@@ -112,10 +112,10 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         Moment | MomentName | None,
         Meta(
             description=f"Undo the fault at this moment. `for` is then the limit of the wait. Default: {WAIT_S:g}s, "
-            f"or {WAIT_AGAIN_S:g}s if the run has only waited in vain for this moment so far."
+            f"or {WAIT_AGAIN_S:g}s if all earlier waits of the run for this moment timed out."
         ),
     ] = None
-    linger_s: Annotated[Period | None, Meta(description="How long the fault goes on after `until` came.")] = field(
+    linger_s: Annotated[Period | None, Meta(description="How long the fault lasts after `until` fires.")] = field(
         name="linger", default=None
     )
     for_s: Annotated[

@@ -135,7 +135,7 @@ def add_fuzz(commands: Commands) -> None:
         "--jobs",
         type=positive,
         metavar="N",
-        help="processes (default: one per core), or clusters of a System (default: as many as the machine carries)",
+        help="processes (default: one per core), or clusters of a System (default: as many as fit the machine)",
     )
     workers.add_argument("--cluster", metavar="ADDRESS", help="distribute the seeds with this Dask scheduler")
     parser.add_argument("--mutant", type=_mutant, metavar="NAME", help="plant a known bug, to test the checkers")
@@ -183,7 +183,7 @@ def add_bench(commands: Commands) -> None:
     add_cluster_options(parser)
     add_real_options(parser)
     parser.add_argument("--jobs", type=positive, metavar="N", help="processes, where a measure uses several")
-    parser.add_argument("--case", action="append", metavar="CASE", help="of `measure: verdicts`, only this case")
+    parser.add_argument("--case", action="append", metavar="CASE", help="run only this case (`measure: verdicts`)")
     add_dask(parser, "the rounds of a comparison")
     parser.add_argument("--out", type=Path, metavar="DIR", help="the run directory (default: a new one in runs/)")
     add_json(parser)

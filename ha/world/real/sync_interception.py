@@ -79,7 +79,7 @@ class DiskCalls:
         for name, bits in CALLS.items():
             listener.add(name, self._receive, bits)
         listener.ticks.append(self._finish_due)
-        listener.readers[self._supervisor.fileno()] = self._obey
+        listener.readers[self._supervisor.fileno()] = self._handle_message
         listener.on_start.append(self._connect)
 
     def _connect(self) -> None:
@@ -87,9 +87,9 @@ class DiskCalls:
             if self._supervisor.connect_ex(address):
                 return  # the supervisor has no socket, and attests no power cut
         Message("hello", [self._disk.parent.name]).send(self._supervisor)
-        self._obey()  # the very first call may be watched
+        self._handle_message()  # the very first call may be watched
 
-    def _obey(self) -> None:
+    def _handle_message(self) -> None:
         match message := receive(self._supervisor)[0]:
             case Message("watch"):
                 self._watched = message.words

@@ -7,8 +7,8 @@ import pytest
 import trio
 
 from ha.concurrency import background
+from ha.custom.probe_tracker import ProbeTracker
 from ha.custom.probes import ProbeResult
-from ha.custom.sightings import Sightings
 from ha.custom.view import View
 from ha.system import EventLog
 from tests.unit.report.system_sample import system
@@ -18,7 +18,7 @@ class Scripted(View):
     """The second node leads, and does not answer from 1 s to 2 s. Another one also claims to lead from 2.51 s."""
 
     def __init__(self, successor):
-        super().__init__(None, system().system, SimpleNamespace(leading=Sightings(), started=Sightings()), {}, {})
+        super().__init__(None, system().system, SimpleNamespace(leading=ProbeTracker(), started=ProbeTracker()), {}, {})
         self.successor = self.voters[successor]
 
     async def _probe(self, node, probe, name):

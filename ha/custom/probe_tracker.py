@@ -6,12 +6,12 @@ from collections.abc import Collection
 
 import trio
 
-_HURRIED_S = 0.015
-_HURRIED_SHARE = 0.02
-"""While a moment is awaited, probes pause for `_HURRIED_S`, or for this share of a long wait."""
+_FAST_POLL_S = 0.015
+_WAIT_SHARE = 0.02
+"""While a moment is awaited, probes pause for `_FAST_POLL_S`, or for this share of a long wait."""
 
 
-class Sightings:
+class ProbeTracker:
     """Since when each node has passed one kind of probe. A new process begins afresh."""
 
     def __init__(self) -> None:
@@ -43,6 +43,6 @@ class Sightings:
     async def pause(self, usual_s: float, *, least_s: float) -> None:
         """Wait until the next probe is due. `least_s`: the pause that it needs even while a moment is awaited."""
         if self._waits:
-            usual_s = min(usual_s, max(least_s, _HURRIED_S, _HURRIED_SHARE * (trio.current_time() - self._waits[-1])))
+            usual_s = min(usual_s, max(least_s, _FAST_POLL_S, _WAIT_SHARE * (trio.current_time() - self._waits[-1])))
         with trio.move_on_after(usual_s):
             await self._probes.park()
