@@ -43,7 +43,7 @@ from ha.history.watch import WatchRecord
 from ha.spec import Checker, Conviction, Scenario
 from ha.spec.comparison import SettlingExperiment
 from ha.spec.durations import format_duration
-from ha.spec.faults import POWER_CUTS
+from ha.spec.faults import OF_PROCESSES, POWER_CUTS
 from ha.spec.kubernetes.certificates import EXPIRY
 from ha.spec.workloads import by_name
 from ha.system import System
@@ -145,26 +145,23 @@ def _overdue_notes(observed: Observed) -> Iterator[str]:
 def _limit_notes(run: RecordedRun) -> Iterator[str]:
     """Name what kept a fault from having its whole effect."""
     may_miss = run.scenario.experiment.missed_faults == "ignored"
-    limits = [
-        (event.fault, limit, victim)
-        for event in run.events
-        if isinstance(event, FaultEvent)
-        for victim, seen in event.evidence.items()
-        if isinstance(seen, dict) and not (may_miss and "already" in seen)
-        for limit in seen.get("limits", ())
-    ]
-    for fault, limit in dict.fromkeys(one[:2] for one in limits):
-        victims = sorted({one[2] for one in limits if one[:2] == (fault, limit)})
-        yield f"At a {fault} of {', '.join(victims)}, {limit}."
+    victims: dict[tuple[str, str], set[str]] = {}
+    for fault in run.faults:
+        for victim, seen in fault.evidence.items():
+            if isinstance(seen, dict) and not (may_miss and "already" in seen):
+                for limit in seen.get("limits", ()):
+                    victims.setdefault((fault.fault, limit), set()).add(victim)
+    for (name, limit), names in victims.items():
+        yield f"At a {name} of {', '.join(sorted(names))}, {limit}."
 
 
 def _until_notes(faults: Sequence[FaultRecord]) -> Iterator[str]:
     """Name the faults that reached their limit before their `until`."""
-    in_vain: dict[str, list[str]] = {}
+    timed_out: dict[str, list[str]] = {}
     for fault in faults:
         if fault.until is not None and not fault.until.has_come:
-            in_vain.setdefault(fault.until.moment, []).append(f"{fault.fault} ({fault.until.waited_s:.1f} s)")
-    for moment, names in in_vain.items():
+            timed_out.setdefault(fault.until.moment, []).append(f"{fault.fault} ({fault.until.waited_s:.1f} s)")
+    for moment, names in timed_out.items():
         during = f"{len(names)} faults" if names[2:] else f"the {' and the '.join(names)}"
         what = "No failover happened" if moment == "new-leader" else f"'until' ({moment}) did not fire"
         yield f"{what} during {during}. If the system needs more time, set a longer 'for' in the experiment."
@@ -187,7 +184,7 @@ def _examine(
     checked, explanation = as_claims(results, is_overloaded=busy is not None)
     down = sorted({*observed.down, *(name for one in results for name in one.down)})
     claimed = [*_steps(run), *_recovered(run, observed, down), *checked, *_served(run.scenario, observed), *limits]
-    if busy is not None or _has_broken_disk(run, observed) or any(_artefacts(run)):
+    if busy is not None or _has_broken_disk(run) or any(_artefacts(run)):
         claimed = claims.ignore_time_limits(claimed)
     decision = _decide(standards, run, claimed, busy, repaired)
     checks = _checks(run, results, checked, explanation)
@@ -269,9 +266,11 @@ def _repair(run: RecordedRun, observed: Observed, writes: Unavailability | None)
     return repaired, list(claims.evaluate_repair(experiment.expect, repaired, span_s, writes_s))
 
 
-def _has_broken_disk(run: RecordedRun, observed: Observed) -> bool:
+def _has_broken_disk(run: RecordedRun) -> bool:
     """No system promises to recover from half a wipe, or to serve without the nodes that refuse damaged data."""
-    if not set(observed.off).isdisjoint(node for one in run.faults if one.fault == "bit-flip" for node in one.nodes):
+    damaged = {node for one in run.faults if one.fault == "bit-flip" for node in one.nodes}
+    lost = {node for one in run.faults if one.is_permanent and one.fault in OF_PROCESSES for node in one.nodes}
+    if run.scenario.topology.system is not None and (damaged - lost).intersection(run.off):
         return True
     injections = (event for event in run.events if isinstance(event, FaultEvent) and event.action == "inject")
     return any(event.fault == "wipe-disk" and event.nodes and event.error for event in injections)

@@ -116,7 +116,7 @@ def _deployment(store, scenario, nursery):
     return Deployment(world, scenario.topology.system, store.leaders, requires_rate(scenario.experiment)), host
 
 
-def run(store, *promises, events=(), patience_s=15, rate_per_s=15, **experiment):
+def run(store, *promises, events=(), off=(), patience_s=15, rate_per_s=15, **experiment):
     """Return the judged run."""
     roles = {"server": RoleSpec(count=3, command=["true"])}
     system = SystemSpec(
@@ -128,10 +128,11 @@ def run(store, *promises, events=(), patience_s=15, rate_per_s=15, **experiment)
     scenario = Scenario(name="test", topology=Topology.of_system(system), experiment=experiment)
     # Otherwise trio shuffles its tasks, and the clients draw other keys in each run.
     with deterministic(1):
-        return trio.run(_run, store, scenario, events, patience_s, clock=trio.testing.MockClock(autojump_threshold=0))
+        clock = trio.testing.MockClock(autojump_threshold=0)
+        return trio.run(_run, store, scenario, events, off, patience_s, clock=clock)
 
 
-async def _run(store, scenario, events, patience_s):
+async def _run(store, scenario, events, off, patience_s):
     recording, ticks = Recording(None), count()
     async with background() as nursery:
         deployment, host = _deployment(store, scenario, nursery)
@@ -156,6 +157,6 @@ async def _run(store, scenario, events, patience_s):
     undo = [msgspec.structs.replace(kill, action="undo", at_s=store.healed_s)] if store.healed_s else []
     recording.events += [kill, *undo, *events]
     nodes = [NodeRecord(name=name, role="server", address="127.0.0.1", components=["server"]) for name in NODES]
-    observed = Observed(nodes=nodes, ready_s=0.0, load_start_s=0.0, load_end_s=LOAD_S, final_reads=final_reads)
+    observed = Observed(nodes=nodes, ready_s=0.0, load_start_s=0.0, load_end_s=LOAD_S, final_reads=final_reads, off=off)
     system, started = CUSTOM, datetime.now(UTC)
     return judge(system, scenario, observed, recording, seed=1, started=started, world="real", repeat="")

@@ -219,8 +219,8 @@ def test_exits_are_named_with_their_signal_and_fail_if_a_ready_node_repeats_them
     assert (result.verdict, "SIGSEGV" in " ".join([result.reason, *result.notes])) == (verdict, True)
 
 
-def fault_for_good(fault, node, **evidence):
-    fields = {"index": 1, "action": "inject", "attested": True, "is_permanent": True, "evidence": {node: evidence}}
+def fault_for_good(fault, node, index=1, **evidence):
+    fields = {"index": index, "action": "inject", "attested": True, "is_permanent": True, "evidence": {node: evidence}}
     return FaultEvent(at_s=FAULT_S, fault=fault, target=node, nodes=[node], **fields)
 
 
@@ -232,6 +232,12 @@ def test_only_the_node_with_the_damaged_disk_may_keep_exiting(damaged, verdict):
         events.append(ComponentExit(at_s=at_s, node="server-2", process="server", pid=1, code=None, signal=6))
     result = run(Refusing([]), "durable", events=events).result
     assert (result.verdict, "SIGABRT" in " ".join([result.reason, *result.notes])) == (verdict, True)
+
+
+@pytest.mark.parametrize(("faults", "verdict"), [(["bit-flip"], "inconclusive"), (["bit-flip", "kill"], "fail")])
+def test_a_damaged_node_excuses_the_others_unless_a_fault_destroyed_it(faults, verdict):
+    events = [fault_for_good(fault, "server-2", index) for index, fault in enumerate(faults, 1)]
+    assert run(Refusing(["server-3"]), "durable", events=events, off=["server-2"]).result.verdict == verdict
 
 
 @pytest.mark.parametrize(("evidence", "verdict"), [({"artefact": "a timer"}, "inconclusive"), ({}, "fail")])
