@@ -38,6 +38,7 @@ MOVED = {old + name: new + name for old, new, names in _GROUPS for name in names
 }
 NAMES = [
     ("ha.chaos.faults", "ha.chaos.faults", "Strike=Occurrence"),
+    ("ha.chaos.injector", "ha.chaos.description", "describe_target"),
     ("ha.cli.status", "ha.control.kubernetes", "ClusterReport Members NodeReport lost_quorum query_members"),
     ("ha.cluster", "ha.cluster.cluster", "Cluster"),
     ("ha.cluster", "ha.cluster.observer", "Observer"),

@@ -29,8 +29,7 @@ import msgspec
 import trio
 
 from ha.chaos.actions import Action, PauseAction, cut_links
-from ha.chaos.description import describe as describe  # noqa: PLC0414
-from ha.chaos.description import describe_target as describe_target  # noqa: PLC0414
+from ha.chaos.description import describe
 from ha.chaos.faults import ACTIONS, Occurrence
 from ha.chaos.moments import Entry, MissedError, Moments, Recovery
 from ha.chaos.targets import ChainSelection, Victim, resolve

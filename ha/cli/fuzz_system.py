@@ -14,7 +14,7 @@ import msgspec
 import trio
 from rich.text import Text
 
-from ha.chaos.injector import describe
+from ha.chaos.description import describe
 from ha.check.verdict import UNREACHED_DATA
 from ha.cli.console import progress_console
 from ha.cli.fuzz_case import Reply, Task, run_case, run_case_here
@@ -139,9 +139,8 @@ def _complete(runner: Runner, findings: _Findings, address: str | None) -> bool:
     except Exception as group:  # noqa: BLE001  (raised or shown)
         error = first_error(group)
         if isinstance(error, ClusterError | remote.NoWorkersError):
-            error = CommandError(
-                str(error), errors.BAD_INPUT if isinstance(error, ClusterError) else errors.INCONCLUSIVE
-            )
+            code = errors.BAD_INPUT if isinstance(error, ClusterError) else errors.INCONCLUSIVE
+            error = CommandError(str(error), code)
         if not runner.search.failures:
             raise error from error.__cause__
         show_message("error", str(error))

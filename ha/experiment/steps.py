@@ -16,7 +16,7 @@ import trio
 from msgspec.structs import replace
 
 from ha.chaos import Injector, Victim, resolve
-from ha.chaos.injector import describe_target
+from ha.chaos.description import describe_target
 from ha.chaos.targets import WithoutLost
 from ha.experiment.output import Output
 from ha.experiment.services import Services

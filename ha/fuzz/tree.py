@@ -23,7 +23,7 @@ from typing import NamedTuple, get_args
 
 from msgspec.structs import replace
 
-from ha.chaos.injector import describe
+from ha.chaos.description import describe
 from ha.cluster.system import KUBERNETES
 from ha.experiment.branching import BranchingSimulator
 from ha.fuzz import trial

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ha.chaos.injector import describe, describe_target
+from ha.chaos.description import describe, describe_target
 from ha.manual.comparison import table_rows
 from ha.report.text import GROUPS, plural
 from ha.spec import (

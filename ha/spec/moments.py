@@ -45,9 +45,7 @@ def experiment(spec: Experiment, report: Report) -> None:
         _check_fields(fault, f"faults[{i}]", report)
         if spec.steps and (fault.follows or fault.when == "recovered"):
             field = "follows" if fault.follows else "when"
-            report(
-                f"faults[{i}].{field}", "chains and quiet periods cannot be combined with steps", allowed="after_step"
-            )
+            report(f"faults[{i}].{field}", "a run with steps cannot have chains or quiet periods", allowed="after_step")
     if spec.has_chain:
         _check_chain(spec, report)
 

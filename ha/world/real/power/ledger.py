@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
-from ha.world.real.linux import closing_fd
+from ha.world.real.linux import closing_fd, open_memory
 from ha.world.real.power.files import CHUNK_BYTES, OpenFiles, chunk_offsets, is_dirty, is_synchronous, read_settled
 from ha.world.real.power.loss import Change, Durable, Inode, NewName, Synced, display, inode_of
 from ha.world.real.seccomp import Call
@@ -333,7 +333,7 @@ def _descriptor(call: Call, position: int = 0) -> str:
 
 
 def _memory(call: Call, address: int) -> bytes:
-    with closing_fd(os.open(f"/proc/{call.pid}/mem", os.O_RDONLY)) as memory:
+    with open_memory(call.pid) as memory:
         return os.pread(memory, 4096, address)  # PATH_MAX
 
 
