@@ -71,7 +71,8 @@ class Capacity:
             return int(min(self.requested, self._ceiling))
         memory_bytes = _MEMORY_SHARE * min(self.free_bytes, self.cores * _BYTES_PER_CORE)
         by_memory = memory_bytes / max(one.memory_bytes for one in self._recent())
-        return max(1, int(min(_JOBS_MAX, self._ceiling, by_memory, _BUSY_SHARE / max(self.used_share(1), 1e-9))))
+        by_cores = round(_BUSY_SHARE / max(self.used_share(1), 1e-9))
+        return max(1, int(min(_JOBS_MAX, self._ceiling, by_memory, by_cores)))
 
     def admits(self, running: int, busy_share: float) -> bool:
         """Report whether one more cluster may start. On a busy machine, half of `jobs` may run."""

@@ -22,6 +22,7 @@ from ha.spec.vocabulary import CLIENTS
 from ha.world import Random
 
 CRASHES: tuple[FaultName, ...] = ("power-cut", "torn-write", "kill")
+ENDS_PROGRAM: tuple[FaultName, ...] = (*CRASHES, "stop", "restart")
 DISK_FAILURES: tuple[FaultName, ...] = ("disk-error", "disk-full", "bit-flip")
 """A correct program may exit or refuse all work after these. So a crash follows, whose end starts it again."""
 _ABSENCES: tuple[FaultName, ...] = ("partition", "pause", "kill")
@@ -29,6 +30,7 @@ _LEADER, _FOLLOWER, _TRIGGER = (Target(select=name) for name in ("old-leader", "
 _BRIEF_S = 0.05
 _CUT_S = 0.6
 """Enough to inject a power cut."""
+BURST_FAULTS = 16
 
 
 class Move(NamedTuple):
@@ -40,6 +42,11 @@ class Move(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.kind} {self.target}" + ("" if self.pattern == "alone" else f" ({self.pattern})")
+
+    @property
+    def fits_burst(self) -> bool:
+        """Whether it is one fault that leaves the programs running, so that another can hit them meanwhile."""
+        return self.pattern == "alone" and self.kind not in (*ENDS_PROGRAM, *DISK_FAILURES, *DAMAGE)
 
 
 class Pace(NamedTuple):
@@ -98,6 +105,10 @@ class Episodes:
     def draw(self, move: Move) -> list[Fault]:
         target = targets(self.system).get(move.target, Target(select=move.target))
         return after_recovery(list(PATTERNS[move.pattern][0](self, move.kind, target)), self._between(0.1, 0.4))
+
+    def overlapping(self, episode: list[Fault]) -> list[Fault]:
+        """Return an episode as a part of the previous one, without a quiet period between them."""
+        return [replace(episode[0], follows="start", at_s=self._gap_s(), when=None, after_s=None), *episode[1:]]
 
     def alone(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         if kind == "bit-flip":  # a program reads its files when it starts
@@ -158,6 +169,19 @@ class Episodes:
         for _ in range(self.random.randint(2, 3)):
             up_s = self._between(self.pace.start_s / 2, self.pace.start_s + 1.5 * self.pace.failover_s)
             yield self._fault(kind, target, follows="end", at_s=up_s, for_s=_BRIEF_S)
+
+    def storm(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """Hit single nodes and links faster than elections end, for the orders of events that no pattern foresees."""
+        yield from self._slow_down(3)
+        for i in range(BURST_FAULTS):
+            peer, target = target, self.random.choice([one for one in (_LEADER, *self._followers) if one != target])
+            times = {"at_s": self._gap_s(), "for_s": self._failovers(0.2, 1.5)}
+            if i % 4 == 3 and self.system.leader_role:  # waiting for it ensures that some elections succeed
+                yield self._fault("partition", Target(select="leader"), within_s=self._limit_s, **times)
+            elif i % 2:
+                yield self._fault("partition", target, source=peer, **times)
+            else:
+                yield self._fault(kind, target, **times | ({"for_s": _BRIEF_S} if kind in CRASHES else {}))
 
     def second_crash(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         """A bad repair of a file shows only when the writes after it are recovered too."""
@@ -239,6 +263,9 @@ class Episodes:
     def _until_served(self, kind: FaultName, target: Target, **given: Any) -> Fault:  # noqa: ANN401
         return self._fault(kind, target, until="recovered", for_s=self._limit_s, linger_s=0.2, **given)
 
+    def _gap_s(self) -> float:
+        return self._failovers(0.05, 0.7)
+
     def _call(self) -> Moment:
         return self.random.choice([Moment(sync=round(self._between(1, 8))), Moment(rename=self.random.randint(1, 2))])
 
@@ -272,6 +299,7 @@ PATTERNS: Mapping[str, tuple[_Pattern, tuple[FaultName, ...], tuple[str, ...]]] 
     "succession": (Episodes.succession, (*_ABSENCES, "power-cut"), ("leader",)),
     "election": (Episodes.election, ("kill", "power-cut"), ("followers",)),
     "flapping": (Episodes.flapping, ("kill", "power-cut"), ("leader", "all")),
+    "storm": (Episodes.storm, (*_ABSENCES, "power-cut"), ("leader",)),
     "second crash": (Episodes.second_crash, ("torn-write",), ("all",)),
     "quorum": (Episodes.quorum, ("power-cut", "disk-error", "kill"), ("leader", "follower")),
     "returning leader": (Episodes.returning_leader, ("power-cut", "kill", "partition"), ("follower",)),

@@ -1,20 +1,22 @@
 """Chooses the episodes of each run of a search in a System, and learns from the outcomes.
 
-Every move is drawn once before any is drawn again, also among runs side by side. After that, a move is the more likely
-the more often it has shown new behaviour. Only schedules that a correct system must survive are drawn.
+Every move is drawn once before any is drawn again, also among runs side by side. Only bursts and storms repeat sooner.
+After that, a move is the more likely the more often it has shown new behaviour.
+Only schedules that a correct system must survive are drawn.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from math import inf
 from statistics import median
 
 import msgspec
 from msgspec.structs import replace
 
-from ha.fuzz.system_episodes import CRASHES, FIRST, Episodes, Move, Pace, moves
+from ha.fuzz.system_episodes import BURST_FAULTS, ENDS_PROGRAM, FIRST, Episodes, Move, Pace, moves
 from ha.fuzz.system_outcome import Outcome
 from ha.spec import Expect, Fault, FaultName, Scenario, Workload, rules
 from ha.spec.custom.file import default_workloads
@@ -33,7 +35,8 @@ _RATE_PER_S, _SET_PER_S = 50, 15
 """Lower than in a single run: more clusters find more than more requests do, and a set is read back on every node."""
 _TRANSACTIONS_PER_S = (20, 20, 20, 20, 20, 200)
 """At a low rate, they conflict only in the backlog after an outage. The first runs all get that rate."""
-_ENDS_PROGRAM = (*CRASHES, "stop", "restart")
+_Parts = list[tuple[Move, list[Fault]]]
+"""An episode: one move with its faults, or those of a burst."""
 
 
 class Coverage(msgspec.Struct, frozen=True, kw_only=True):
@@ -54,11 +57,11 @@ def with_faults(scenario: Scenario, faults: Sequence[Fault], limit_s: float = in
     """Return the scenario with this chain. The load ends with it, or at the limit."""
     assert scenario.topology.system is not None
     lead_in_s = max(_LEAD_IN_S, _CALM_S - sum(fault.when == "recovered" for fault in faults) / 2)
-    chain = [*(replace(first, at_s=lead_in_s) for first in faults[:1]), *faults[1:]]
-    times_s = (time_s or 0 for f in chain for time_s in (f.at_s, f.within_s, f.after_s, f.for_s, f.linger_s))
-    recoveries_s = min(3 * scenario.topology.system.ready_within_s, 3600) if chain else _CALM_S
+    chained = [*(replace(first, at_s=lead_in_s) for first in faults[:1]), *faults[1:]]
+    times_s = (time_s or 0 for f in chained for time_s in (f.at_s, f.within_s, f.after_s, f.for_s, f.linger_s))
+    recoveries_s = min(3 * scenario.topology.system.ready_within_s, 3600) if chained else _CALM_S
     duration_s = float(round(min(limit_s, sum(times_s) + recoveries_s)))
-    experiment = replace(scenario.experiment, faults=chain, duration_s=duration_s)
+    experiment = replace(scenario.experiment, faults=chained, duration_s=duration_s)
     return replace(scenario, experiment=experiment)
 
 
@@ -111,18 +114,20 @@ class Schedules:
     def draw(self, seed: int, length_s: float, limit_s: float = inf) -> Scenario:
         """Return a run with a load of about this length, and at least one episode."""
         random, pace = Random(seed), self._pace()
-        episodes, drawn = Episodes(self._system, pace, random, self._left_out), list[tuple[Move, list[Fault]]]()
+        episodes, drawn = Episodes(self._system, pace, random, self._left_out), list[_Parts]()
+        # Once the pace is measured, each run has a burst or a storm.
+        dense = [move for move in self._moves if self._outcomes and (move.fits_burst or move.pattern == "storm")]
         while not drawn or length_s > 0:
-            move = self._choose(random)
-            self._draws[move] += 1
-            if episode := self._fit(episodes, move):
-                drawn.append((move, episode))
-                length_s -= _expected_s(episode, pace)
+            if parts := self._episode(episodes, self._choose(random, dense or self._moves)):
+                drawn.append(parts)
+                length_s -= _expected_s([fault for _, part in parts for fault in part], pace)
+            dense = []
         faults: list[Fault] = []
-        for move, episode in sorted(drawn, key=lambda one: _order_in_run(*one)):
-            self._pending.setdefault(seed, []).append((move, range(len(faults), len(faults) + len(episode))))
-            faults += episode
-        workloads = self._workloads(random, has_lag=any(move.pattern in ("lag", "catch-up") for move, _ in drawn))
+        for move, part in chain(*sorted(drawn, key=lambda parts: _order_in_run(*parts[0]))):
+            self._pending.setdefault(seed, []).append((move, range(len(faults), len(faults) + len(part))))
+            faults += part
+        has_lag = any(move.pattern in ("lag", "catch-up") for move, _ in chain(*drawn))
+        workloads = self._workloads(random, has_lag=has_lag)
         experiment = replace(self._base.experiment, name=f"fuzz-{seed}", workloads=workloads)
         scenario = replace(self._base, name=experiment.name, experiment=experiment, seed=seed)
         return with_faults(scenario, faults, limit_s)
@@ -185,11 +190,21 @@ class Schedules:
             return Pace(max(1, self._longest_s / WAIT_S), start_s, max(WAIT_S, self._longest_s))
         return Pace(max(0.2, failover_s), start_s, round(2 + 4 * failover_s, 1))
 
-    def _choose(self, random: Random) -> Move:
-        if fresh := [move for move in self._moves if not self._draws[move]]:
-            return min(fresh, key=lambda move: self._tries[move] > 0 and move not in FIRST)
-        weights = [_weight(move) * (0.5 + self._gains[move]) / self._draws[move] for move in self._moves]
-        return random.choices(self._moves, weights)[0]
+    def _choose(self, random: Random, among: Sequence[Move]) -> Move:
+        if fresh := [move for move in among if not self._draws[move]]:
+            chosen = min(fresh, key=lambda move: self._tries[move] > 0 and move not in FIRST)
+        else:
+            weights = [_weight(move) * (0.5 + self._gains[move]) / self._draws[move] for move in among]
+            (chosen,) = random.choices(among, weights)
+        self._draws[chosen] += 1
+        return chosen
+
+    def _episode(self, episodes: Episodes, first: Move) -> _Parts:
+        """Most single faults would not be worth a quiet period each, so they come in overlapping bursts."""
+        others = [move for move in self._moves if move.fits_burst and first.fits_burst]
+        chosen = [first, *(self._choose(episodes.random, others) for _ in others[1:BURST_FAULTS])]
+        parts = [(move, faults) for move in chosen if (faults := self._fit(episodes, move))]
+        return [*parts[:1], *((move, episodes.overlapping(faults)) for move, faults in parts[1:])]
 
     def _fit(self, episodes: Episodes, move: Move) -> list[Fault]:
         """Draw an episode that the system must survive. Empty: there is none."""
@@ -201,7 +216,7 @@ class Schedules:
     def _is_allowed(self, faults: Sequence[Fault]) -> bool:
         if any(one.fault in self._left_out or (one.counts_calls and not self._can_count_calls) for one in faults):
             return False
-        losses = DAMAGE if self._system.survives_any_crash else (*DAMAGE, *_ENDS_PROGRAM)
+        losses = DAMAGE if self._system.survives_any_crash else (*DAMAGE, *ENDS_PROGRAM)
         lost = {one.target for one in faults if one.fault in losses}
         if not lost:
             return True
@@ -228,7 +243,7 @@ class Schedules:
 
 def _order_in_run(move: Move, faults: Sequence[Fault]) -> tuple[bool, bool]:
     """Only the end of a run compares all nodes. A restart or an election could first repair one that is wrong."""
-    return move.pattern == "lag", not any(fault.fault in _ENDS_PROGRAM for fault in faults)
+    return move.pattern == "lag", not any(fault.fault in ENDS_PROGRAM for fault in faults)
 
 
 def _weight(move: Move) -> int:
@@ -244,5 +259,5 @@ def _expected_s(faults: Sequence[Fault], pace: Pace) -> float:
         start_s = max(start_s, end_s) if fault.follows == "end" or fault.when == "new-leader" else start_s
         start_s += fault.at_s + (fault.after_s or 0)
         end_s = start_s + (1.5 * pace.failover_s if fault.until else fault.for_s or 0) + (fault.linger_s or 0)
-        last_s = max(last_s, end_s + (pace.start_s if fault.fault in _ENDS_PROGRAM else 0))
+        last_s = max(last_s, end_s + (pace.start_s if fault.fault in ENDS_PROGRAM else 0))
     return last_s

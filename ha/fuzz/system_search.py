@@ -121,8 +121,8 @@ class SystemSearch:
     ) -> None:
         self.base, self.limits, self._now_s, self.jobs = base, limits, now_s, jobs
         self.verdicts = Counter[Verdict]()
-        self.cuts_reached_data: bool | None = None
         """Of the drawn schedules."""
+        self.cuts_reached_data: bool | None = None
         self.failures: list[SystemFailure] = []
         self._deadline_s = now_s() + (limits.budget_s or inf)
         self._schedules = Schedules(base, limits.first_seed, unavailable or {})

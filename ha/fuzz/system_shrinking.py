@@ -45,7 +45,10 @@ def _selections(episodes: list[list[Fault]], suspect: int, *, may_repeat: bool) 
 
 
 def _shorter(episode: Sequence[Fault]) -> Iterator[list[Fault]]:
-    """Leave out one fault, but not the crash that a correct program may need after a failure of its disk."""
+    """Leave out half or one of the faults, but not the crash that a correct program may need after a disk fault."""
+    if (half := len(episode) // 2) > 2 and not any(one.fault in DISK_FAILURES for one in episode):
+        for start in (0, half, half // 2):
+            yield after_recovery(list(episode[start : start + half + 1]), episode[0].after_s)
     for i in reversed(range(len(episode))):
         is_needed = episode[i].fault in CRASHES and any(one.fault in DISK_FAILURES for one in episode[:i])
         if episode[1:] and not is_needed:

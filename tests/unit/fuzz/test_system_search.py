@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from ha.fuzz.search import Limits
+from ha.fuzz.system_episodes import BURST_FAULTS
 from ha.fuzz.system_outcome import Outcome, outcome_of
 from ha.fuzz.system_schedules import Schedules, with_faults
 from ha.fuzz.system_search import Case, SystemSearch
@@ -82,15 +83,28 @@ def test_one_power_cut_must_reach_the_data(runs: list[bool | None], *, reached: 
 
 
 def test_runs_side_by_side_share_the_moves_and_then_prefer_new_behaviour() -> None:
-    schedules = Schedules(only("stop", "reset"), 0, {})
+    schedules = Schedules(only("stop", "restart"), 0, {})
     moves = [schedules.draw(seed, 0).experiment.faults[0] for seed in range(8)]
     assert len({(fault.fault, fault.target) for fault in moves}) == 8
     kinds = Counter()
     for seed in range(8, 108):
         spec = schedules.draw(seed, 0)
         kinds[kind := spec.experiment.faults[0].fault] += 1
-        schedules.learn(spec, attested(spec, behaviours={0: [f"error {seed if kind == 'reset' else 0}"]}))
-    assert kinds["reset"] > 2 * kinds["stop"] > 0
+        schedules.learn(spec, attested(spec, behaviours={0: [f"error {seed if kind == 'restart' else 0}"]}))
+    assert kinds["restart"] > 2 * kinds["stop"] > 0
+
+
+def test_a_burst_tries_different_moves_after_one_quiet_period() -> None:
+    faults = Schedules(only("delay", "throttle"), 0, {}).draw(0, 0).experiment.faults
+    assert len({(fault.fault, fault.target) for fault in faults}) == len(faults) == 8
+    assert [fault.when for fault in faults] == ["recovered", *[None] * 7]
+
+
+def test_storms_begin_once_the_system_is_measured() -> None:
+    schedules = Schedules(only("kill", "partition"), 0, {})
+    schedules.learn(first := schedules.draw(0, 0), attested(first))
+    assert len(first.experiment.faults) == 1
+    assert max(len(schedules.draw(seed, 0).experiment.faults) for seed in (1, 2)) == BURST_FAULTS
 
 
 @pytest.mark.parametrize("failover_s", [2, 40])
