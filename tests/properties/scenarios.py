@@ -87,6 +87,7 @@ FIELDS_OF_FAULT = {
     "jitter": ("jitter_s", durations(10)),
     "bytes_per_s": ("bytes_per_s", st.floats(1, 1e12) | st.integers(1, 10**12)),
     "offset": ("offset_s", durations(86400) | durations(86400).map(lambda s: -s)),
+    "files": ("files", st.sampled_from(["*.wal", "member/snap/db"])),
     "share": ("share", st.floats(0.01, 0.99)),
     "rate": ("rate", st.floats(0.001, 100)),
 }

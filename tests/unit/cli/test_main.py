@@ -190,7 +190,7 @@ def test_missing_binary_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[s
     ("arguments", "says"),
     [
         (["run", "stacked-3", "--world", "sim"], "etcd.engine: the real etcd of 'stacked-3' cannot run"),
-        (["run", "stacked-3", "--chaos", "clock-jump"], "faults[0].target: the real etcd on control-plane-1 does not"),
+        (["run", "stacked-3", "--chaos", "clock-drift"], "faults[0].target: the real etcd on control-plane-1 does not"),
         (["run", "external-3", "--chaos", "disk-lost"], "the real etcd on etcd-1"),
         (
             ["fuzz", "etcd-3", "--seeds", "1", "--mutant", "vote-twice"],
