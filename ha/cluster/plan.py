@@ -90,6 +90,11 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, topology=self.edited.get(node, self.topology))
 
     @property
+    def disk_faults(self) -> bool:
+        """The name of earlier releases."""
+        return "syncs" in self.intercepted
+
+    @property
     def backends(self) -> dict[str, Address]:
         """The API servers behind the load balancer."""
         return {node: address for node, address in self.api_servers.items() if node not in self.unbalanced}

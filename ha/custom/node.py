@@ -19,6 +19,7 @@ from ha.http import Request, Response
 from ha.http import serve as serve_http
 from ha.spec.custom.system import PROBE_COMMAND_TIMEOUT_S
 from ha.world import Host
+from ha.world.real import seccomp
 from ha.world.real.disk import RealDisk
 from ha.world.real.disk_corruption import SET_UP_MARK
 from ha.world.real.folders import remove_tree
@@ -105,6 +106,8 @@ def _intercept(host: Host, config: Config) -> DiskCalls | None:
     try:
         listener.run_in_thread()
     except OSError as error:
+        if seccomp.probe() is None:  # such faults were not refused, and a power cut would be a plain kill
+            raise
         host.log("faults cannot reach the disk or the clock of this program", error=str(error))
     return calls
 

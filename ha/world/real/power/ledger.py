@@ -267,6 +267,8 @@ class Ledger:
 
     def begin_stall(self) -> None:
         for file in self._files.values():
+            if file.synced.chunks is None and not (file.only_appends or file.is_synchronous):
+                self._limits["busy"] = "a large or busy file lost only its latest overwrites, and what was appended"
             if not _copy(file, _STALL_COPY_BYTES):
                 self._limits["large"] = "a file was too large or too busy to copy, so it lost only appended data"
 

@@ -32,7 +32,7 @@ from typing import NoReturn
 
 import trio
 
-from ha.world.real import pod_network
+from ha.world.real import pod_network, seccomp
 from ha.world.real.disk import DiskFaults, RealDisk
 from ha.world.real.disturbances import ProcessDisturbances
 from ha.world.real.host import Log, NodeProcesses, RealHost, WallClock
@@ -168,6 +168,8 @@ def _new_host(spec: ChildSpec, log: Log, spawn: Callable[..., None]) -> tuple[Re
         try:
             intercept_syncs(listener, spec.zygote_socket, disturbances)
         except OSError as error:
+            if seccomp.probe() is None:  # such faults were not refused, and a power cut would be a plain kill
+                raise
             log("faults cannot reach the disk or the clock of this program", error=str(error))
 
     host = RealHost(
