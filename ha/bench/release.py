@@ -27,6 +27,7 @@ import msgspec
 
 from ha.compare.measure import CannotMeasureError, Measure, Measured, Session, rotated, row
 from ha.experiment.judge import fault_records
+from ha.fuzz.system_outcome import had_effect
 from ha.fuzz.tasks import CYCLE
 from ha.history.benchmark import FigureTable, Row
 from ha.history.jsonl import decode_events
@@ -123,7 +124,7 @@ class _Version:
             usage, _ = self.call(arguments, poll=open_events)
             minutes = (monotonic() - start_s) / 60
             runs = [decode_events(file.read(), str(path)).items for path, file in files.items()]
-        faults = sum(fault.attested for events in runs for fault in fault_records(events))
+        faults = sum(had_effect(fault) for events in runs for fault in fault_records(events))
         return msgspec.structs.replace(usage, faults_per_min=faults / minutes)
 
     def measure(self, spec: ReleaseBenchmark, case: str, i: int) -> _Usage:

@@ -238,7 +238,7 @@ class Injector:
         if fault.until is not None:
             active.cut_short = f"the load ended before the fault did (until: {fault.until})"
             await self._wait(lambda: entry.until is not None)
-            if entry.until is not None and entry.until.has_come:
+            if entry.until is not None and entry.until.has_fired:
                 await trio.sleep(fault.linger_s or 0)
         elif fault.for_s is not None:
             if not is_crash(fault):

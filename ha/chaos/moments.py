@@ -75,7 +75,7 @@ class Moments:
         self._world, self._view, self._recovery = world, view, recovery
         self.tasks: trio.Nursery
         """Lasts as long as the schedule."""
-        self._has_come: dict[Moment | MomentName, bool] = {}
+        self._has_fired: dict[Moment | MomentName, bool] = {}
         """For each `until` so far, whether it ever came."""
 
     async def _wait(
@@ -147,7 +147,7 @@ class Moments:
 
         async def limit() -> None:
             await injection.done.wait()
-            await trio.sleep(fault.for_s or (WAIT_S if self._has_come.get(moment, True) else WAIT_AGAIN_S))
+            await trio.sleep(fault.for_s or (WAIT_S if self._has_fired.get(moment, True) else WAIT_AGAIN_S))
             nursery.cancel_scope.cancel()
 
         async with trio.open_nursery() as nursery:
@@ -159,11 +159,11 @@ class Moments:
             seen = await self._wait(moment, callers=victims, exclude=deposed)
             nursery.cancel_scope.cancel()
         wait = _waited(moment, since, seen)
-        self._has_come[moment] = wait.has_come or self._has_come.get(moment, False)
+        self._has_fired[moment] = wait.has_fired or self._has_fired.get(moment, False)
         return wait
 
 
 def _waited(moment: Moment | MomentName, since: float, seen: Evidence | None) -> Wait:
     """Return the record of a wait that ends now. `seen` is None if the moment did not come."""
     node = str(seen["node"]) if seen and "node" in seen else None
-    return Wait(moment=str(moment), waited_s=trio.current_time() - since, has_come=seen is not None, node=node)
+    return Wait(moment=str(moment), waited_s=trio.current_time() - since, has_fired=seen is not None, node=node)

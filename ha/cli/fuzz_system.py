@@ -248,7 +248,7 @@ def _without_failure(runner: Runner) -> Iterator[str]:
     coverage = runner.search.coverage()
     if coverage.faults:
         counts = sorted(((sum(targets.values()), kind) for kind, targets in coverage.faults.items()), reverse=True)
-        missed = f"; {coverage.missed} more are not attested" if coverage.missed else ""
+        missed = f"; {coverage.missed} more had no evidence" if coverage.missed else ""
         yield _field("  faults:", ", ".join(f"{n} {kind}" for n, kind in counts) + missed)
     for why, what in coverage.untried.items():
         yield _wrapped(f"Not tried ({why}): {_first(what, _UNTRIED_SHOWN, ', ')}.", subsequent_indent="  ")

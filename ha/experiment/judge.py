@@ -159,7 +159,7 @@ def _until_notes(faults: Sequence[FaultRecord]) -> Iterator[str]:
     """Name the faults that reached their limit before their `until`."""
     timed_out: dict[str, list[str]] = {}
     for fault in faults:
-        if fault.until is not None and not fault.until.has_come:
+        if fault.until is not None and not fault.until.has_fired:
             timed_out.setdefault(fault.until.moment, []).append(f"{fault.fault} ({fault.until.waited_s:.1f} s)")
     for moment, names in timed_out.items():
         during = f"{len(names)} faults" if names[2:] else f"the {' and the '.join(names)}"

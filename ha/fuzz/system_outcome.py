@@ -14,7 +14,7 @@ from ha.check.verdict import cuts_reached_data
 from ha.fuzz.system_episodes import CRASHES, DISK_FAILURES
 from ha.history import ComponentExit, LeaderClaim, NodeReady, PhaseEvent
 from ha.history.log_kinds import kind_of_line
-from ha.history.result import Run, Verdict
+from ha.history.result import FaultRecord, Run, Verdict
 from ha.spec import Checker, Fault, Scenario
 from ha.spec.custom.system import PROMISES
 
@@ -60,7 +60,7 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
     hits = {
         entry: (one.fault, _target(faults[entry], has_leader=system.leader_role is not None))
         for entry, one in records.items()
-        if one.attested and not all(has_seen(one.evidence, node, "already") for node in one.nodes)
+        if had_effect(one)
     }
     injected = [entry for entry in sorted(records) if records[entry].nodes]
     inconclusive_reason = "No fault is attested." if result.verdict == "pass" and faults and not hits else ""
@@ -86,10 +86,15 @@ def outcome_of(scenario: Scenario, run: Run, logs: Iterable[str], directory: str
         behaviours={i: sorted(set(_behaviours(run, claims, *span))) for i, span in zip(firsts, spans_s, strict=True)},
         log_kinds=sorted({kind_of_line(line) for log in logs for line in log.splitlines()[-_LOG_LINES_MAX:]}),
         failovers=sum(a.node != b.node for a, b in pairwise(claims)),
-        failovers_s=[wait.waited_s for wait in deposed if wait and wait.has_come],
+        failovers_s=[wait.waited_s for wait in deposed if wait and wait.has_fired],
         starts_s=list(_starts_s(run)),
         overhead_s=result.duration_s - phases_s.get("recovery", result.duration_s) + phases_s.get("faults", 0),
     )
+
+
+def had_effect(fault: FaultRecord) -> bool:
+    """Report whether a fault is attested, and its nodes were not all down already."""
+    return fault.attested and not all(has_seen(fault.evidence, node, "already") for node in fault.nodes)
 
 
 def _lacks_restart(faults: list[Fault], injected: list[int]) -> bool:

@@ -22,7 +22,7 @@ class Wait(msgspec.Struct, frozen=True, kw_only=True):
 
     moment: str
     waited_s: float
-    has_come: bool
+    has_fired: bool
     node: str | None = None
     """Where it came."""
 

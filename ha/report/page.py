@@ -424,7 +424,7 @@ def _fault(fault: FaultRecord, *, fold: bool) -> Markup:
         facts.append(("processes", ", ".join(fault.processes)))
     for field, wait in (("when", fault.when), ("until", fault.until)):
         if wait is not None:
-            came = "after" if wait.has_come else "did not occur within"
+            came = "after" if wait.has_fired else "did not occur within"
             place = f" on {wait.node}" if wait.node else ""
             facts.append((field, f"{wait.moment}{place}: {came} {text.seconds(wait.waited_s)}"))
     facts += [(one.process, text.restarts([one])) for one in fault.restarts]

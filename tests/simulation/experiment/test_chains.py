@@ -40,7 +40,7 @@ def test_the_new_leader_is_hit_and_the_load_ends_with_the_chain(load):
     assert result.verdict == "pass", result.reason
     assert kill.nodes == [cut.until.node] != cut.nodes
     assert kill.injected_s == pytest.approx(cut.injected_s + cut.until.waited_s, abs=0.005)
-    assert (last.until.has_come, len(result.notes)) == (False, 1)
+    assert (last.until.has_fired, len(result.notes)) == (False, 1)
     assert result.duration_s < 15
 
 
@@ -53,7 +53,7 @@ def test_the_limit_ends_a_chain(load, missed, verdict):
 
 def test_a_quiet_period_without_recovery_fails_the_run(load):
     result = run(load("fault: kill, target: etcd, at: 0.5s, for: forever", f"{KILL}etcd-1, when: recovered"))
-    assert (result.verdict, result.faults[1].when.has_come) == ("fail", False)
+    assert (result.verdict, result.faults[1].when.has_fired) == ("fail", False)
 
 
 @pytest.mark.parametrize(

@@ -55,12 +55,12 @@ async def test_a_chain_counts_from_the_previous_fault_and_ends_the_load():
     assert round(trio.current_time()) == 8
 
 
-@pytest.mark.parametrize(("moment_s", "end_s", "has_come"), [(2, 6, True), (20, 11, False)])
-async def test_a_fault_lingers_after_its_moment_or_ends_at_its_limit(moment_s, end_s, has_come):
+@pytest.mark.parametrize(("moment_s", "end_s", "has_fired"), [(2, 6, True), (20, 11, False)])
+async def test_a_fault_lingers_after_its_moment_or_ends_at_its_limit(moment_s, end_s, has_fired):
     chain, fault = Chain(), pause(at_s=1, until="new-leader", for_s=10, linger_s=3)
     assert await chain.run(fault, moment_s=moment_s) == [(0, 1, end_s, True)]
     until = chain.records[0].until
-    assert (until.has_come, round(until.waited_s)) == (has_come, min(moment_s, 10))
+    assert (until.has_fired, round(until.waited_s)) == (has_fired, min(moment_s, 10))
 
 
 @pytest.mark.parametrize(("moment_s", "ends_s"), [(12, [12, 24]), (99, [15, 19])])

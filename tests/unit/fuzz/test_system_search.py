@@ -183,7 +183,7 @@ def test_shrinking_has_a_time_limit_and_only_the_first_of_a_kind_gets_it() -> No
 def test_an_outcome_measures_the_system_and_needs_a_fault_that_had_an_effect() -> None:
     kill = Fault(fault="kill", target=Target(select="old-leader"), when="recovered", until="new-leader")
     spec, run = with_faults(system(), [kill]), fake_systems.run(fake_systems.Store(), "durable")
-    wait = Wait(moment="new-leader", waited_s=1.0, has_come=True)
+    wait = Wait(moment="new-leader", waited_s=1.0, has_fired=True)
     record = replace(run.result.faults[0], entry=0, injected_s=1.0, undone_s=2.0, until=wait)
     claims = [LeaderClaim(at_s=s, node=f"server-{i}", role="server", leads=True) for s, i in [(0, 1), (2, 3), (3, 3)]]
     events = [*claims, NodeReady(at_s=2.5, node="server-1", ready=True)]
