@@ -36,7 +36,7 @@ def conclusion(run: Run) -> Conclusion:
 
 def caveats(result: Result) -> dict[str, list[str]]:
     """Return, by label, what every summary states beside the verdict."""
-    is_durable = result.verdict == "pass" and result.system is not None and "durable" in result.system.promises
+    is_durable = result.verdict == "pass" and any(claim.checker == "durability" for claim in result.claims)
     found = {
         "note": [*result.notes, _NO_POWER_CUT] if is_durable and "power cut" in result.untried_faults else result.notes,
         "machine": [f"too busy: {result.overload}"] if result.overload else [],

@@ -61,12 +61,12 @@ def test_every_summary_has_all_caveats(verdict):
 
 
 @pytest.mark.parametrize(
-    ("promise", "untried", "notes"),
-    [("durable", "power cut", 1), ("durable", "pause", 0), ("linearizable", "power cut", 0)],
+    ("checker", "untried", "notes"),
+    [("durability", "power cut", 1), ("durability", "pause", 0), ("linearizability", "power cut", 0)],
 )
-def test_a_pass_of_durable_without_a_power_cut_has_a_note(promise, untried, notes):
-    system = replace(SYSTEM.result.system, promises=[promise])
-    run = changed(SYSTEM, verdict="pass", notes=[], system=system, untried_faults=[untried])
+def test_a_pass_of_durable_without_a_power_cut_has_a_note(checker, untried, notes):
+    claims = [Claim(checker=checker, expectation="", measured="", held=True)]
+    run = changed(SYSTEM, verdict="pass", notes=[], claims=claims, untried_faults=[untried])
     assert len(caveats(run.result).get("note", [])) == notes
 
 
