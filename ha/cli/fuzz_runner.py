@@ -170,7 +170,8 @@ class Runner:
         if outcome.verdict != "fail":
             return reply.cannot_start or (outcome.verdict == "inconclusive" and not reply.footprint.memory_bytes)
         may_share_files = bool(self.capacity.outside_file) or not reply.footprint.has_data
-        may_be_slow = reply.is_overloaded or run.was_saturated
+        is_stuck = self.search.has_ample_time and outcome.kinds != ["crash"]
+        may_be_slow = reply.is_overloaded or (run.was_saturated and not is_stuck)
         is_of_data = any(kind in OF_DATA for kind in outcome.kinds)
         return run.case.purpose == "search" and (may_share_files or (may_be_slow and not is_of_data))
 

@@ -180,8 +180,12 @@ class Episodes:
                 yield self._fault("partition", Target(select="leader"), within_s=self._limit_s, **times)
             elif i % 2:
                 yield self._fault("partition", target, source=peer, **times)
+            elif kind not in CRASHES:
+                yield self._fault(kind, target, **times)
+            elif i % 4:  # with more crashes, the nodes would do nothing but start
+                yield self._fault("partition", target, **times)
             else:
-                yield self._fault(kind, target, **times | ({"for_s": _BRIEF_S} if kind in CRASHES else {}))
+                yield self._fault(kind, target, at_s=self._gap_s(), for_s=_BRIEF_S)
 
     def second_crash(self, kind: FaultName, target: Target) -> Iterator[Fault]:
         """A bad repair of a file shows only when the writes after it are recovered too."""
@@ -217,6 +221,13 @@ class Episodes:
         yield self._fault("slow-disk", target, latency_s=0.01, for_s=0.2)
         yield self._fault(kind, _TRIGGER, when=self._call(), within_s=3.0, for_s=_CUT_S)
         yield self._crash(target)
+
+    def election_crash_point(self, kind: FaultName, target: Target) -> Iterator[Fault]:
+        """As `crash_point`, for the files that are written only in an election or at a start."""
+        yield self._until_served("kill", target)
+        for _ in range(2):
+            sync = Moment(sync=self.random.randint(1, 2))
+            yield self._fault(kind, _TRIGGER, at_s=_BRIEF_S, when=sync, within_s=self._limit_s, for_s=_BRIEF_S)
 
     def _change_majority(self, kind: FaultName, pivot: Target, others: list[Target], lead_s: float) -> Iterator[Fault]:
         lagging, lag_s = len(others) // 2, self._between(0.3, 1)
@@ -306,6 +317,7 @@ PATTERNS: Mapping[str, tuple[_Pattern, tuple[FaultName, ...], tuple[str, ...]]] 
     "lag": (Episodes.lag, ("kill", "partition"), ("leader", "follower")),
     "catch-up": (Episodes.catch_up, ("power-cut", "kill"), ("follower",)),
     "crash point": (Episodes.crash_point, CRASHES, ("all",)),
+    "election crash point": (Episodes.election_crash_point, ("power-cut", "torn-write"), ("leader",)),
 }
 """How to draw each pattern, and its faults and targets. `alone` takes them all."""
 FIRST = (
@@ -313,8 +325,10 @@ FIRST = (
     Move("failover", "partition", "leader"),
     Move("quorum", "power-cut", "follower"),
     Move("second crash", "torn-write", "all"),
-    Move("failover", "kill", "leader"),
+    Move("election crash point", "torn-write", "leader"),
     Move("alone", "disk-error", "all"),
+    Move("crash point", "power-cut", "all"),
+    Move("failover", "kill", "leader"),
     Move("quorum", "power-cut", "leader"),
     Move("lease", "clock-offset", "leader"),
     Move("lag", "kill", "follower"),

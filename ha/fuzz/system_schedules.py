@@ -232,7 +232,7 @@ class Schedules:
         workloads, light = self._base.experiment.workloads, default_workloads(self._system, is_light=True)
         if workloads not in (light, default_workloads(self._system)):
             return workloads
-        rate_per_s = _RATE_PER_S * (2 if has_lag else 1)
+        rate_per_s = _RATE_PER_S * (2 if has_lag else 1) / max(1, len(light) - 1)
         changes = {
             "register": {"rate_per_s": rate_per_s, "keys": random.choice([4, 12, 30])},
             "set": {"rate_per_s": _SET_PER_S if "register" in self._system.workload_types else rate_per_s},
@@ -241,9 +241,9 @@ class Schedules:
         return [replace(one, **changes[one.type]) for one in light]
 
 
-def _order_in_run(move: Move, faults: Sequence[Fault]) -> tuple[bool, bool]:
+def _order_in_run(move: Move, faults: Sequence[Fault]) -> tuple[bool, ...]:
     """Only the end of a run compares all nodes. A restart or an election could first repair one that is wrong."""
-    return move.pattern == "lag", not any(fault.fault in ENDS_PROGRAM for fault in faults)
+    return move.pattern == "lag", not any(fault.fault in ENDS_PROGRAM for fault in faults), move not in FIRST
 
 
 def _weight(move: Move) -> int:

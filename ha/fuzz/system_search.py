@@ -27,6 +27,7 @@ SHRINK_RUNS_MAX = 48
 RATE_RUNS = 5
 _FIRST_LOAD_S, _LOAD_S = 6.0, 18.0
 """A run is judged at its end. So the first ones are short: they measure the system, and find what is easy to find."""
+_AMPLE = 20
 _SHORTEST_LOAD_S = 5.0
 _OVERHEAD_S = 4.0
 """The time of a run before and after its load, until that is measured."""
@@ -161,6 +162,13 @@ class SystemSearch:
 
     def coverage(self) -> Coverage:
         return self._schedules.coverage()
+
+    @property
+    def has_ample_time(self) -> bool:
+        """Whether `ready_within` far exceeds the time that the system needed next to the other clusters."""
+        coverage, system = self.coverage(), self.base.topology.system
+        assert system is not None
+        return system.ready_within_s >= _AMPLE * ((coverage.start_s or inf) + (coverage.failover_s or 0))
 
     @property
     def _is_searching(self) -> bool:

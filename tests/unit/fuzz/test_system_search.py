@@ -94,6 +94,11 @@ def test_runs_side_by_side_share_the_moves_and_then_prefer_new_behaviour() -> No
     assert kinds["restart"] > 2 * kinds["stop"] > 0
 
 
+@pytest.mark.parametrize(("starts_s", "is_ample"), [([1], True), ([10], False), ([], False)])
+def test_only_a_measured_system_has_ample_time(starts_s: list[float], *, is_ample: bool) -> None:
+    assert search(lambda _: replace(PASS, starts_s=starts_s), seeds=1).has_ample_time == is_ample
+
+
 def test_a_burst_tries_different_moves_after_one_quiet_period() -> None:
     faults = Schedules(only("delay", "throttle"), 0, {}).draw(0, 0).experiment.faults
     assert len({(fault.fault, fault.target) for fault in faults}) == len(faults) == 8

@@ -284,7 +284,7 @@ class Ledger:
                 f"the program lost at most the appended blocks that ext4 had not written: {self.unseen_syncs}"
             )
         elif not self._files:
-            limits.append("the program had written no file in its data directory")
+            limits.append("the program had written no file in its data directory since it started")
         has_commits = self.unseen_syncs or self._has_synchronous_writes or len(files) < len(self._files)
         synced = [(inode, file.synced) for inode, file in files.items() if _may_differ(file)]
         names = [] if has_commits else self._names
