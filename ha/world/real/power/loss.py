@@ -118,7 +118,7 @@ def _restore(fd: int, synced: Synced, tear: Random | None) -> dict[str, int]:
     size = os.fstat(fd).st_size
     if synced.chunks is None:
         synced.size = min(synced.size, size)
-    if tear and synced.truncated_to is not None:
+    if synced.truncated_to is not None:
         synced.size = min(synced.size, synced.truncated_to)
     changes, lost_bytes = list(synced.changes(fd)), 0
     kept_until = _tear_point(changes, synced.size, tear) if tear and changes else 0

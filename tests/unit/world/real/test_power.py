@@ -140,3 +140,13 @@ def test_a_write_is_torn_as_on_a_disk(
         lose_unsynced(Durable(bytes(tmp_path), files, [], has_unseen_syncs=False, limits=[]), Random(seed))
         found.add(path.read_bytes())
     assert found == possible
+
+
+@pytest.mark.parametrize(("truncated_to", "left"), [(4, b"kept"), (None, b"kept, aborted")])
+def test_a_truncated_tail_never_returns(tmp_path, truncated_to, left):
+    """ZooKeeper relies on it when it drops transactions that were not committed."""
+    (log := tmp_path / "log").write_bytes(b"kept, a newer one")
+    synced = Synced(size=13, chunks={0: b"kept, aborted"}, truncated_to=truncated_to)
+    files = [(inode_of(log.stat()), synced)]
+    lose_unsynced(Durable(bytes(tmp_path), files, [], has_unseen_syncs=False, limits=[]), None)
+    assert log.read_bytes() == left
