@@ -233,7 +233,7 @@ class Schedules:
         if workloads not in (light, default_workloads(self._system)):
             return workloads
         rate_per_s = _RATE_PER_S * (2 if has_lag else 1) / max(1, len(light) - 1)
-        changes = {
+        changes: dict[str, dict[str, float]] = {
             "register": {"rate_per_s": rate_per_s, "keys": random.choice([4, 12, 30])},
             "set": {"rate_per_s": _SET_PER_S if "register" in self._system.workload_types else rate_per_s},
             "list-append": {"rate_per_s": random.choice(_TRANSACTIONS_PER_S[: 1 + len(self._outcomes)])},

@@ -123,7 +123,7 @@ def measure_family() -> ResourceUsage:
 
 def files_being_written(duration_s: float) -> set[Path]:
     """Return the files that programs below this process have open for writing. Look repeatedly for `duration_s`."""
-    folders, found, deadline = [], set(), time.monotonic() + duration_s
+    folders, found, deadline = [], set[Path](), time.monotonic() + duration_s
     for pid in signals.descendants(os.getpid()):
         with suppress(FileNotFoundError, ProcessLookupError):
             if os.fsencode(lifeline.__file__) not in Path(f"/proc/{pid}/cmdline").read_bytes():  # no fork of a zygote

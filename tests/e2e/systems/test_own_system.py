@@ -11,14 +11,13 @@ import trio
 
 from ha.chaos.actions import KillAction, PauseAction, RestartAction, StopAction, WipeDiskAction
 from ha.chaos.targets import Victim
-from ha.custom import view
 from ha.experiment import worlds
 from ha.experiment.failures import unwrapped_errors
 from ha.history import ComponentExit, LeaderClaim, NodeReady
 from ha.http import Client
 from ha.spec import Topology
 from ha.spec.custom.system import SystemSpec
-from ha.system import EventLog, NoLeaderSeenError, NotReadyError, StartFailedError, bring_up
+from ha.system import EventLog, NotReadyError, StartFailedError, bring_up
 from ha.systems import system_of
 from ha.world import Address, DiskError, SlowDisk, Throttle
 from tests.e2e.cli.ha import ha, passing_run, processes_of
@@ -219,7 +218,7 @@ async def test_an_interrupted_set_up_starts_from_nothing(tmp_path):
         assert lab.exits() == [(None, 9), (None, 9)]
 
 
-async def test_the_leader_is_the_only_claimant_now(tmp_path, monkeypatch):
+async def test_the_leader_is_the_newest_claimant_that_runs(tmp_path):
     role = {
         "count": 2,
         "command": ["sh", "-c", '"$@" &', "daemonize", *SERVER],
@@ -231,10 +230,7 @@ async def test_the_leader_is_the_only_claimant_now(tmp_path, monkeypatch):
         assert (await selection.select("leader"), await selection.select("followers")) == (["server-1"], ["server-2"])
         (tmp_path / "disks/server-2/server/data/leads").touch()
         await until(lambda: any(isinstance(e, LeaderClaim) and e.node == "server-2" and e.leads for e in lab.events))
-        with monkeypatch.context() as patch:
-            patch.setattr(view, "_LEADER_WITHIN_S", 0)
-            with pytest.raises(NoLeaderSeenError, match="server-1, server-2"):
-                await selection.select("leader")
-        await PauseAction(Victim("server-1")).inject(lab.supervisor)
         assert await selection.select("leader") == ["server-2"]
+        await PauseAction(Victim("server-2")).inject(lab.supervisor)
+        assert await selection.select("leader") == ["server-1"]
         assert lab.exits() == []

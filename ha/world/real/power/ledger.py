@@ -3,8 +3,8 @@
 **Content** is durable after a sync of that file, and no sooner. What the directory holds at the start is durable.
 
 **Names** follow the journal of ext4, because real systems rely on it: they become durable in order, and any sync
-commits them all. The journal may also commit at any time. Here it does so whenever a name could not be undone, and at each
-truncation: ZooKeeper never syncs the truncation of its log.
+commits them all. The journal may also commit at any time. Here it does so whenever a name could not be undone, and at
+each truncation: ZooKeeper never syncs the truncation of its log.
 
 **A failed sync** marks its pages as written, so no later sync covers them unless they are written again. A process that
 exits after the failure has done all it can, and loses only what it never synced.

@@ -65,7 +65,8 @@ async def test_only_the_wrong_ways_of_writing_lose_records(tmp_path: Path) -> No
         await gather(Writer.wait_more, group)
         evidence = dict(zip(RIGHT | WRONG, await gather(Writer.cut, group), strict=True))
     assert [one.node for one in group if one.has_lost()] == list(WRONG)
-    assert [node for node, seen in evidence.items() if "limits" in seen] == ["aio"]
+    assert [node for node, seen in evidence.items() if "AIO" in str(seen.get("limits"))] == ["aio"]
+    assert ["limits" in evidence[node] for node in ("large-file", "new-files", "no-sync")] == [True, False, False]
     unsynced = [node for node, seen in evidence.items() if not seen["has_synced"]]
     assert not set(unsynced) & set(RIGHT)
     assert evidence["overwrites-once"]["files"]["old"] == {"lost": RECORD_BYTES}
