@@ -51,6 +51,10 @@ class Standards:
     def promises(self, _scenario: Scenario, /) -> Sequence[str]:
         return ()
 
+    def switches_off_damaged_nodes(self) -> bool:
+        """Report whether a node counts as off when its program keeps refusing damaged data."""
+        return False
+
     def untried_faults(self, _run: RecordedRun, /) -> list[str]:
         return []
 

@@ -45,6 +45,9 @@ class CustomStandards(Standards):
     def promises(self, scenario: Scenario, /) -> Sequence[str]:
         return spec_of(scenario).promises
 
+    def switches_off_damaged_nodes(self) -> bool:
+        return True
+
     def untried_faults(self, run: RecordedRun, /) -> list[str]:
         tried = {fault.fault for fault in run.faults if fault.attested}
         return [kind for kind, faults in _KINDS_OF_FAULTS.items() if not faults & tried]
