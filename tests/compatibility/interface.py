@@ -16,13 +16,18 @@ import pkgutil
 import re
 from collections.abc import Iterator
 from contextlib import redirect_stdout, suppress
+from importlib.metadata import distribution
 from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 
 import ha
+from ha import pytest_plugin
 from ha.cli import main
+from ha.control import errors
+from ha.spec.custom.templates import INHERITED, PLACEHOLDERS
 from ha.spec.schema import schema
 
 _JSON_TYPES = {
@@ -34,6 +39,8 @@ _JSON_TYPES = {
     "status .clusters[]": ["ha.cli.status:ClusterReport"],
     "status of a System .clusters[]": ["ha.control.custom:SystemReport", "ha.cli.system_status:SystemReport"],
     "chaos": ["ha.history:FaultEvent"],
+    "chaos with a restart ": ["ha.history.events:ProcessRestart"],
+    "runs .runs[]": ["ha.control.past_runs:PastRun"],
     "step": ["ha.history:StepEvent"],
     "install .programs[]": ["ha.world.real.installation.installer:Installed"],
     "fuzz": ["ha.cli.fuzz:Found"],
@@ -42,13 +49,27 @@ _JSON_TYPES = {
     "list .*[]": ["ha.cli.list:Item"],
 }
 """What each command prints with ``--json``. A type may have another place in each release."""
-_JSON_COMMANDS = (["validate", "etcd-3"], ["doctor"], ["status"], ["list"])
+_JSON_COMMANDS = (["validate", "etcd-3"], ["doctor"], ["status"], ["list"], ["runs"])
 """These print a dictionary, whose keys only a run shows."""
+_USER_MODULES = {"ha": [], "ha.client": ["Isolation", "LOCK_HOLD_S"], "ha.promise": ["Calls"]}
+"""The modules that users' code imports, with their constants and type aliases."""
+_DOCUMENTED = (
+    "ha.bench.runner:bench",
+    "ha.chaos.faults:ACTIONS",
+    "ha.cluster.plan:plan",
+    "ha.cluster.system:KUBERNETES",
+    "ha.cluster.workloads.drivers:DRIVERS",
+    "ha.pytest_plugin:ha_cluster",
+    "ha.spec.faults:FAULT_KINDS",
+)
+"""The manual names these, although no package exports them."""
+_VARIABLES = ("HA_CONDA_CHANNEL", "HA_KEEP_DISKS", "HA_RELEASES")
+"""The environment variables that the manual documents."""
 
 
 def interface() -> set[str]:
     """Everything but the exports."""
-    return {*_commands(), *_json(), *_files(), *_routes()}
+    return {*_commands(), *_json(), *_files(), *_routes(), *_names(), *_pytest_options(), *_packaging()}
 
 
 def _commands() -> Iterator[str]:
@@ -71,9 +92,13 @@ def _json() -> Iterator[str]:
                 found = msgspec.json.schema(pkgutil.resolve_name(place), schema_hook=lambda _: {"type": "any"})
                 yield from _fields(f"json {name}" if " " in name else f"json {name} ", found, found)
     for words in _JSON_COMMANDS:
-        with redirect_stdout(io.StringIO()) as printed, suppress(SystemExit):
-            main.main([*words, "--json"])
-        yield from (f"json {words[0]} .{key}" for key in json.loads(printed.getvalue() or "{}"))
+        yield from (f"json {words[0]} .{key}" for key in _printed_json(words))
+
+
+def _printed_json(words: list[str]) -> dict[str, Any]:
+    with redirect_stdout(io.StringIO()) as printed, suppress(SystemExit):
+        main.main([*words, "--json"])
+    return json.loads(printed.getvalue() or "{}")
 
 
 def _files() -> Iterator[str]:
@@ -110,16 +135,43 @@ def _routes() -> Iterator[str]:
             yield from (f"route {method} {path}" for path in re.findall(r'"(/[^"]*)"', paths))
 
 
+def _names() -> Iterator[str]:
+    yield from (f"exit code {name} = {code}" for name, code in vars(errors).items() if isinstance(code, int))
+    yield from (f"placeholder {name}" for name in PLACEHOLDERS)
+    yield from (f"inherited variable {name}" for name in INHERITED)
+    source = "".join(file.read_text(encoding="utf-8") for file in Path(ha.__file__).parent.rglob("*.py"))
+    yield from (f"variable {name}" for name in _VARIABLES if f'"{name}"' in source)
+    for kind, items in _printed_json(["list"]).items():
+        yield from (f"listed {kind} {item['name']}" for item in items)
+
+
+def _pytest_options() -> Iterator[str]:
+    parser = pytest.Parser(_ispytest=True)
+    pytest_plugin.pytest_addoption(parser)
+    yield from (f"pytest option {name}" for option in parser.getgroup("ha").options for name in option.names())
+    yield from (f"pytest setting {name}" for name in parser._inidict)
+
+
+def _packaging() -> Iterator[str]:
+    package = distribution("ha-testbed")
+    yield from (f"extra {name}" for name in package.metadata.get_all("Provides-Extra", []))
+    yield from (f"entry point {entry.group} {entry.name}" for entry in package.entry_points)
+
+
 def _exports() -> Iterator[str]:
     root = Path(ha.__file__).parent
     for init in root.rglob("__init__.py"):
         package = importlib.import_module(".".join(init.parent.relative_to(root.parent).parts))
         for name in getattr(package, "__all__", ()):
             yield from exported(f"{package.__name__}:{name}")
-    client = importlib.import_module("ha.client")  # a module without __all__
-    defined = [name for name, value in vars(client).items() if getattr(value, "__module__", None) == client.__name__]
-    for name in [*defined, "Isolation"]:
-        yield from exported(f"ha.client:{name}")
+    for module, constants in _USER_MODULES.items():
+        members = vars(importlib.import_module(module))
+        defined = [name for name, value in members.items() if getattr(value, "__module__", None) == module]
+        for name in [*defined, *constants]:
+            if not name.startswith("_"):
+                yield from exported(f"{module}:{name}")
+    for name in _DOCUMENTED:
+        yield from exported(name)
 
 
 def exported(name: str) -> Iterator[str]:
@@ -130,6 +182,20 @@ def exported(name: str) -> Iterator[str]:
         owner = next((base for base in value.__mro__ if member in vars(base)), object)
         if not member.startswith("_") and owner.__module__.startswith("ha."):
             yield from _callable(f"export {name}.{member}", getattr(value, member))
+    if inspect.isclass(value) and name.partition(":")[0] in _USER_MODULES:
+        yield from _user_class(f"export {name}", value)
+
+
+def _user_class(path: str, cls: type) -> Iterator[str]:
+    """Yield the bases of a class, the attributes of its instances, and the methods that a subclass must define."""
+    yield from (f"required {path}.{method}" for method in getattr(cls, "__abstractmethods__", ()))
+    for base in cls.__mro__:
+        if issubclass(base, Exception) and base is not cls:
+            yield f"{path} is caught as {base.__name__}"
+        if base.__module__.startswith("ha."):
+            assigned = re.findall(r"\bself\.(\w+)(?:: .+)? = ", inspect.getsource(base))
+            attributes = [*inspect.get_annotations(base), *assigned]
+            yield from (f"{path}.{name}" for name in attributes if not name.startswith("_"))
 
 
 def _callable(path: str, value: object) -> Iterator[str]:

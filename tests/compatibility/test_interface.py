@@ -16,6 +16,11 @@ def lines(path: Path) -> set[str]:
     return {line for line in path.read_text(encoding="utf-8").splitlines() if not line.startswith("#")}
 
 
+def removals(path: Path) -> set[str]:
+    """What was removed on purpose. A release that has lost nothing has no such file."""
+    return lines(path) if path.exists() else set()
+
+
 def owner(line: str) -> str:
     """The command, mapping or function that a required argument or field belongs to."""
     return re.sub(r"\(\w+\)$|\.\w+$| (--\S+|argument \d+)$", "", line.removeprefix("required "), count=1)
@@ -41,4 +46,4 @@ def test_nothing_is_gone_and_nothing_more_is_required(release: Path, current: se
     required = {line for line in today - recorded if line.startswith("required") and owner(line) in existed}
     broken = {re.sub(r"^(required )?export ([^(]+).*", r"\2", line) for line in gone | required}
     broken -= {name for name in broken if name.rpartition(".")[0] in broken}  # members of what is gone as a whole
-    assert broken == (lines(release / "removed.txt") if (release / "removed.txt").exists() else set())
+    assert broken == removals(release / "removed.txt")

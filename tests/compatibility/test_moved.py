@@ -14,7 +14,7 @@ from pysyncobj import serializer
 from ha.bench import sampler
 from ha.model.raft.adapter import Peer
 from ha.moved import MOVED, NAMES
-from tests.compatibility.test_interface import RELEASES, lines
+from tests.compatibility.test_interface import RELEASES, removals
 
 
 def python(*arguments: str | Path) -> str:
@@ -27,7 +27,7 @@ def python(*arguments: str | Path) -> str:
 @pytest.mark.parametrize("record", sorted(RELEASES.glob("*/modules.txt")), ids=lambda path: path.parent.name)
 def test_every_module_and_name_imports_in_a_new_process(record: Path) -> None:
     gone = python(Path(__file__).with_name("old_imports.py"), record)
-    assert set(gone.split()) == lines(record.with_name("removed-internals.txt"))
+    assert set(gone.split()) == removals(record.with_name("removed-internals.txt"))
 
 
 def test_an_old_name_gives_the_same_object() -> None:
