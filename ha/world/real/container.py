@@ -18,7 +18,6 @@ import ctypes
 import errno
 import fcntl
 import os
-import re
 import signal
 import socket
 import struct
@@ -34,19 +33,20 @@ import trio
 
 from ha.world import SIGNALS, Command, ContainerSpec, Mount, Signal
 from ha.world.real import linux, pod_network
+from ha.world.real.container_layers import Layers
 from ha.world.real.folders import remove_tree
 from ha.world.real.lifeline import die_with_parent
 from ha.world.real.namespaces import syscalls
+from ha.world.real.namespaces.refusals import advise
 
 _libc = ctypes.CDLL(None, use_errno=True)
-_MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC, _MS_PRIVATE = 1, 32, 4096, 16384, 1 << 18
+_MS_RDONLY, _MS_BIND, _MS_REC, _MS_PRIVATE = 1, 4096, 16384, 1 << 18
 _PR_SET_NO_NEW_PRIVS = 38
 _CAPABILITY_VERSION = 0x20080522
 _USER_NAMESPACE_CAPABILITIES = 0b11111011
 """Capabilities of commands: CHOWN, DAC_OVERRIDE, FOWNER, FSETID, KILL, SETGID, SETUID. They apply to one user only."""
 _ROOT_CAPABILITIES = 1 << 10
 """The only capability of commands that run as root, without a user namespace: NET_BIND_SERVICE."""
-_KEPT_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC
 _OVERLAID = ("bin", "etc", "lib", "lib32", "lib64", "libx32", "opt", "sbin", "usr")
 """The programs of the machine, and their configuration."""
 _DEVICES = ("full", "null", "random", "tty", "urandom", "zero")
@@ -58,10 +58,6 @@ _LINKS = {
 }
 _DIRECTORIES = ("dev/pts", "dev/shm", "var/lib", "var/log", "var/run", "var/tmp")
 _RESOLVER = "/etc/resolv.conf"
-_ADVICE = (
-    "this machine does not allow unprivileged user namespaces, which containers need to run commands; "
-    "on Ubuntu: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0"
-)
 
 
 class RealContainer:
@@ -176,7 +172,7 @@ class RealContainer:
                 raise
 
     def _enter_namespaces(self) -> subprocess.Popen[bytes]:
-        for old in ("root", "changes", "work"):  # of the container's last run
+        for old in ("root", "layers"):  # of the container's last run
             remove_tree(self._disk / old)
         if self._prepare is not None:
             self._prepare()
@@ -189,33 +185,38 @@ class RealContainer:
                 die_with_parent(parent)  # a change of credentials may have reset this
                 syscalls.map_user(self._spec.user, self._spec.group, outside=(uid, gid))
                 self._capabilities = _USER_NAMESPACE_CAPABILITIES
-            _mount(None, Path("/"), _MS_PRIVATE | _MS_REC)
+            linux.mount(None, Path("/"), _MS_PRIVATE | _MS_REC)
         except PermissionError as error:
-            raise OSError(error.errno, f"{_ADVICE} ({error.strerror})") from error
+            raise _refusal(error) from error
         self._mount_root()
         name = self._spec.host_name.encode()
         linux.checked(_libc.sethostname(name, len(name)), "sethostname")
 
         def begin() -> None:
-            _mount("proc", self._root / "proc", _MS_RDONLY, "proc")
+            linux.mount("proc", self._root / "proc", _MS_RDONLY, "proc")
             signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel then reaps orphans
             _confine(self._root, "/", self._capabilities)
 
-        return subprocess.Popen(
-            ["cat"],  # noqa: S607  (ends with this process, which holds the other end of its input)
-            stdin=subprocess.PIPE,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-            preexec_fn=begin,  # noqa: PLW1509  (a single thread)
-        )
+        try:
+            return subprocess.Popen(
+                ["cat"],  # noqa: S607  (ends with this process, which holds the other end of its input)
+                stdin=subprocess.PIPE,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+                start_new_session=True,
+                preexec_fn=begin,  # noqa: PLW1509  (a single thread)
+            )
+        except subprocess.SubprocessError:  # it does not carry the error of `begin`
+            cause = PermissionError(errno.EPERM, "cannot mount /proc or change the root")
+            raise _refusal(cause) from cause
 
     def _mount_root(self) -> None:
         self._root.mkdir(parents=True)
-        _mount(str(self._root), self._root, _MS_BIND)  # only a mount can become read-only
+        linux.mount(str(self._root), self._root, _MS_BIND)  # only a mount can become read-only
         outer_first = sorted(self._spec.mounts, key=lambda mount: Path(mount.path).parts)
         mounts = [(_open_source(self._disk.parent / mount.process, mount.source), mount) for mount in outer_first]
-        self._add_files(mounts)
+        layers = Layers(self._disk / "layers")
+        self._add_files(mounts, layers)
         for source in sorted(Path("/").iterdir()):
             target = self._root / source.name
             if source.is_symlink():
@@ -223,67 +224,57 @@ class RealContainer:
             elif source.is_dir():
                 target.mkdir(exist_ok=True)
                 if source.name in _OVERLAID:
-                    self._overlay(source, target)
+                    layers.mount(source, target)
                 elif source.name == "sys":
-                    _mount(str(source), target, _MS_BIND | _MS_REC)
+                    linux.mount(str(source), target, _MS_BIND | _MS_REC)
         self._add_devices()
         (self._root / "tmp").chmod(0o1777)
         for source, mount in mounts:
             target = self._locate(mount.path)
             _create_mount_point(source, target)  # it may be inside another volume
-            _mount(str(source), target, _MS_BIND)
-        self._make_read_only()
+            linux.mount(str(source), target, _MS_BIND)
+        self._make_read_only(layers)
 
-    def _make_read_only(self) -> None:
+    def _make_read_only(self, layers: Layers) -> None:
         paths = {mount.path for mount in self._spec.mounts if mount.read_only}
         if self._spec.read_only:
-            overlays = {f"/{name}" for name in _OVERLAID if (self._disk / "work" / name).exists()}
-            paths |= {"/", *overlays} - {mount.path for mount in self._spec.mounts}
+            for path in (Path("/"), *layers.writable):
+                if not any(path.is_relative_to(mount.path) for mount in self._spec.mounts):
+                    paths.add(str(path))
         for target in map(self._locate, paths):
-            kept = os.statvfs(target).f_flag & _KEPT_FLAGS  # the kernel refuses to clear these flags
-            _mount(None, target, _MS_REMOUNT | _MS_BIND | _MS_RDONLY | kept)
+            syscalls.make_read_only(target)
 
     def _add_devices(self) -> None:
         """Fill ``/dev``. It is not the directory of the machine, because Pods mount files there."""
         for directory in _DIRECTORIES:
             (self._root / directory).mkdir(parents=True, exist_ok=True)
-        _mount(str(self._root / "dev"), self._root / "dev", _MS_BIND)  # writable even in a read-only root
+        linux.mount(str(self._root / "dev"), self._root / "dev", _MS_BIND)  # writable even in a read-only root
         for name in _DEVICES:
             (self._root / "dev" / name).touch()
         for name in (*_DEVICES, "pts"):
-            _mount(f"/dev/{name}", self._root / "dev" / name, _MS_BIND | _MS_REC)
+            linux.mount(f"/dev/{name}", self._root / "dev" / name, _MS_BIND | _MS_REC)
         for path, target in _LINKS.items():
             (self._root / path).symlink_to(target)
 
-    def _add_files(self, mounts: Sequence[tuple[Path, Mount]]) -> None:
+    def _add_files(self, mounts: Sequence[tuple[Path, Mount]], layers: Layers) -> None:
         """Create the files of the image and the mount points, before the overlays exist.
 
         Afterwards only root could create them, because root owns most directories of the machine.
         """
         for path, data in self._files.items():
-            file = self._place(path)
+            file = self._place(path, layers)
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_bytes(data + _name_servers() if path == _RESOLVER else data)
             file.chmod(0o755 if data.startswith(b"#!") else 0o644)
         for source, mount in mounts:
-            _create_mount_point(source, self._place(mount.path))
-        self._place(self._spec.directory).mkdir(parents=True, exist_ok=True)
+            _create_mount_point(source, self._place(mount.path, layers))
+        self._place(self._spec.directory, layers).mkdir(parents=True, exist_ok=True)
 
-    def _place(self, path: str) -> Path:
+    def _place(self, path: str, layers: Layers) -> Path:
         """Where to create a file so that it appears at this path of the container."""
         top, _, rest = normpath(f"/{path}").lstrip("/").partition("/")
         relative = Path("/", top).resolve().relative_to("/") / rest  # /bin may be a link to /usr/bin
-        return (
-            self._disk / "changes" if relative.parts[:1] and relative.parts[0] in _OVERLAID else self._root
-        ) / relative
-
-    def _overlay(self, source: Path, target: Path) -> None:
-        upper, work = self._disk / "changes" / source.name, self._disk / "work" / source.name
-        for directory in (upper, work):
-            directory.mkdir(parents=True, exist_ok=True)
-        upperdir, workdir = (re.sub(r"[\\:,]", r"\\\g<0>", str(path)) for path in (upper, work))
-        _mount("overlay", target, 0, "overlay", f"lowerdir={source},upperdir={upperdir},workdir={workdir},userxattr")
-        (work / "work").chmod(0o700)  # the kernel creates it without permissions, so it could not be deleted
+        return (layers.changes if relative.parts[:1] and relative.parts[0] in _OVERLAID else self._root) / relative
 
 
 class RealCommand:
@@ -326,6 +317,11 @@ class RealCommand:
         return code if code >= 0 else 128 - code
 
 
+def _refusal(error: OSError) -> OSError:
+    reason = f"this machine refused to create a container ({error.strerror})"
+    return OSError(error.errno, f"{reason}. To allow it: {advise(error.errno)}")
+
+
 def _name_servers() -> bytes:
     """Return the lines that name the DNS servers of the machine. They resolve what the cluster's server refuses."""
     lines = Path(_RESOLVER).read_bytes().splitlines(keepends=True) if Path(_RESOLVER).exists() else []
@@ -364,9 +360,3 @@ def _create_mount_point(source: Path, target: Path) -> None:
     elif not target.exists():
         target.parent.mkdir(parents=True, exist_ok=True)
         target.touch()
-
-
-def _mount(source: str | None, target: Path, flags: int, kind: str | None = None, options: str | None = None) -> None:
-    """Call mount(2). Raises OSError."""
-    source_, kind_, options_ = (None if text is None else text.encode() for text in (source, kind, options))
-    linux.checked(_libc.mount(source_, bytes(target), kind_, ctypes.c_ulong(flags), options_), f"mount {target}")

@@ -49,6 +49,12 @@ def exchange(first: Path, second: Path) -> None:
         aside.rename(second)
 
 
+def mount(source: str | None, target: Path, flags: int, kind: str | None = None, options: str | None = None) -> None:
+    """Create or change a mount. Raises OSError."""
+    source_, kind_, options_ = (None if text is None else os.fsencode(text) for text in (source, kind, options))
+    checked(_libc.mount(source_, bytes(target), kind_, ctypes.c_ulong(flags), options_), f"mount {target}")
+
+
 @contextmanager
 def closing_fd(descriptor: int) -> Iterator[int]:
     try:
