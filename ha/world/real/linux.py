@@ -24,12 +24,12 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 def pidfd_open(pid: int) -> int:
     """Like `os.pidfd_open`. Needs Linux 5.3."""
-    return _call(_PIDFD_OPEN, pid, 0)
+    return system_call(_PIDFD_OPEN, pid, 0)
 
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Like `signal.pidfd_send_signal`."""
-    _call(_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+    system_call(_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
 
 
 def signal_thread(pid: int, thread: int, number: int) -> None:
@@ -37,7 +37,7 @@ def signal_thread(pid: int, thread: int, number: int) -> None:
     if _TGKILL is None:
         os.kill(pid, number)
     else:
-        _call(_TGKILL, pid, thread, number)
+        system_call(_TGKILL, pid, thread, number)
 
 
 def exchange(first: Path, second: Path) -> None:
@@ -71,7 +71,7 @@ def open_unnoticed(path: Path) -> AbstractContextManager[int]:
 def borrow_fd(pid: int, descriptor: int) -> AbstractContextManager[int]:
     """Duplicate a descriptor of another process. Needs Linux 5.6."""
     with closing_fd(pidfd_open(pid)) as process:
-        return closing_fd(_call(_PIDFD_GETFD, process, descriptor, 0))
+        return closing_fd(system_call(_PIDFD_GETFD, process, descriptor, 0))
 
 
 def open_memory(pid: int) -> AbstractContextManager[int]:
@@ -87,5 +87,5 @@ def checked(result: int, call: str = "") -> int:
     return result
 
 
-def _call(*arguments: int) -> int:
+def system_call(*arguments: int) -> int:
     return checked(_libc.syscall(*map(ctypes.c_long, arguments)))

@@ -19,7 +19,7 @@ CAP_NET_ADMIN, CAP_NET_RAW = 12, 13
 
 _PR_SET_PDEATHSIG, _PR_SET_TIMERSLACK, _PR_SET_NO_NEW_PRIVS, _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 1, 29, 38, 47, 2
 _MS_NOSUID_NODEV_NOEXEC, _MS_BIND, _MS_REC, _MS_SLAVE, _MNT_DETACH = 14, 1 << 12, 1 << 14, 1 << 19, 2
-_MS_RDONLY, _MS_REMOUNT = 1, 32
+_MS_RDONLY, _MS_REMOUNT, _MS_MOVE, _MS_UNBINDABLE, _MS_PRIVATE = 1, 32, 1 << 13, 1 << 17, 1 << 18
 _CAPABILITY_VERSION = 0x20080522
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -154,8 +154,23 @@ def forbid_new_privileges() -> None:
     _prctl(_PR_SET_NO_NEW_PRIVS, 1)
 
 
-def bind_mount(source: Path, target: Path) -> None:
-    _call("mount", bytes(source), bytes(target), None, ctypes.c_ulong(_MS_BIND | _MS_REC), None)
+def bind_mount(source: Path, target: Path, *, is_recursive: bool = True) -> None:
+    flags = _MS_BIND | _MS_REC if is_recursive else _MS_BIND
+    _call("mount", bytes(source), bytes(target), None, ctypes.c_ulong(flags), None)
+
+
+def move_mount(mount: Path, target: Path) -> None:
+    _call("mount", bytes(mount), bytes(target), None, ctypes.c_ulong(_MS_MOVE), None)
+
+
+def stop_propagation(mount: Path) -> None:
+    """Receive no more mounts from other namespaces, here and below."""
+    _call("mount", None, bytes(mount), None, ctypes.c_ulong(_MS_REC | _MS_PRIVATE), None)
+
+
+def make_unbindable(mount: Path) -> None:
+    """Leave a mount out when a directory above it is bound elsewhere."""
+    _call("mount", None, bytes(mount), None, ctypes.c_ulong(_MS_UNBINDABLE), None)
 
 
 def make_read_only(mount: Path) -> None:
@@ -164,7 +179,11 @@ def make_read_only(mount: Path) -> None:
 
 
 def mount_tmpfs(target: Path) -> None:
-    _call("mount", b"tmpfs", bytes(target), b"tmpfs", ctypes.c_ulong(0), None)
+    mount_file_system("tmpfs", target)
+
+
+def mount_file_system(kind: str, target: Path, options: str = "", flags: int = 0) -> None:
+    _call("mount", kind.encode(), bytes(target), kind.encode(), ctypes.c_ulong(flags), options.encode())
 
 
 def unmount(target: Path) -> None:
