@@ -16,12 +16,11 @@ from contextlib import contextmanager
 from fcntl import LOCK_EX, LOCK_SH, LOCK_UN, flock
 from pathlib import Path
 
-import pytest
 import trio
 
 from ha.world.real.doctor import check_load
 from ha.world.real.machine_load import measure_load
-from tests.programs import IN_CI
+from tests.programs import IN_CI, unavailable
 
 # Any two paths that all workers know will do. These two need no cleanup.
 _LOCK = os.open(__file__, os.O_RDONLY)
@@ -64,7 +63,7 @@ def alone() -> Iterator[None]:
     """Like `exclusive`, for a real run. Skip the test if other programs keep the machine busy, but never in CI."""
     with exclusive():
         if not IN_CI and (load := check_load(trio.run(measure_load))).grade != "ok":
-            pytest.skip(f"the machine is too busy for a real run: {load.found}")
+            unavailable(f"the machine is too busy for a real run: {load.found}")
         yield
 
 

@@ -1,4 +1,4 @@
-"""Optional programs and packages. A test that needs a missing one is skipped, except in CI, where it fails."""
+"""Optional programs, packages and kernel features. A test that lacks one is skipped, except in CI, where it fails."""
 
 from __future__ import annotations
 
@@ -22,16 +22,17 @@ def require(program: str | Path) -> Path:
         try:
             return Path(find_program(str(program)).path)
         except ExternalProgramError as error:
-            _missing(f"{error}; {error.advice}")
-    return Path(shutil.which(program) or _missing(f"{program} is not installed; see CONTRIBUTING.md"))
+            unavailable(f"{error}; {error.advice}")
+    return Path(shutil.which(program) or unavailable(f"{program} is not installed; see CONTRIBUTING.md"))
 
 
 def require_package(name: str) -> None:
     if importlib.util.find_spec(name) is None:
-        _missing(f"the Python package {name} is not installed; see CONTRIBUTING.md")
+        unavailable(f"the Python package {name} is not installed; see CONTRIBUTING.md")
 
 
-def _missing(reason: str) -> NoReturn:
+def unavailable(reason: str) -> NoReturn:
+    """End a test that this machine cannot run. In CI it fails, because the cause may be a bug in our probe."""
     if IN_CI:
         pytest.fail(f"CI must run this test, but {reason}")
     pytest.skip(reason)

@@ -1,21 +1,36 @@
 """In CI, a test that could not do its job fails."""
 
 import os
+import re
 import subprocess
 from contextlib import nullcontext
+from pathlib import Path
 
 import pytest
 
 from tests import machine, programs
 from tests.e2e.cli import ha
 
+TESTS = Path(__file__).parents[1]
+SKIPS = [
+    "e2e/clients/test_kinds.py",  # a feature of the model, if the real programs were chosen
+    "programs.py",  # fails in CI
+    "unit/cli/test_check.py",  # the public histories are not in the repository, and the gate reports their absence
+]
 
-@pytest.mark.parametrize(("in_ci", "outcome"), [(True, AssertionError), (False, pytest.skip.Exception)])
+
+def test_every_other_skip_goes_through_the_helper_that_fails_in_ci():
+    skip = re.compile(r"\bpytest\.(skip\(|xfail\(|importorskip\(|mark\.(skip|xfail))")
+    files = [file for file in sorted(TESTS.rglob("*.py")) for _ in skip.finditer(file.read_text(encoding="utf-8"))]
+    assert [str(file.relative_to(TESTS)) for file in files] == SKIPS, "call tests.programs.unavailable"
+
+
+@pytest.mark.parametrize(("in_ci", "outcome"), [(True, pytest.fail.Exception), (False, pytest.skip.Exception)])
 def test_a_run_without_a_verdict_never_passes(in_ci, outcome, monkeypatch, tmp_path):
-    monkeypatch.setattr(ha, "IN_CI", in_ci)
+    monkeypatch.setattr(programs, "IN_CI", in_ci)
     monkeypatch.setattr(machine, "alone", nullcontext)
     monkeypatch.setattr(ha, "ha", lambda *words, **_: subprocess.CompletedProcess(words, 3, "too busy", ""))
-    with pytest.raises((AssertionError, pytest.skip.Exception)) as raised:
+    with pytest.raises((pytest.fail.Exception, pytest.skip.Exception)) as raised:
         ha.passing_run("stacked-3", tmp_path, seed=1)
     assert raised.type is outcome
 

@@ -11,10 +11,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
-
 from tests import machine
-from tests.programs import IN_CI
+from tests.programs import unavailable
 
 COMMAND = [sys.executable, "-m", "ha.cli.main"]
 UP_OPTIONS = os.environ.get("HA_UP_OPTIONS", "").split()
@@ -59,8 +57,8 @@ def passing_run(file: str | Path, directory: Path, *options: str, seed: int, tim
     """
     with machine.alone():
         done = ha("run", file, "--json", "--seed", str(seed), "--out", directory, *options, timeout_s=timeout_s)
-    if not IN_CI and done.returncode == 3 and "too busy" in done.stdout + done.stderr:
-        pytest.skip(f"the machine was too busy for a verdict; the run is in {directory}")
+    if done.returncode == 3 and "too busy" in done.stdout + done.stderr:
+        unavailable(f"the machine was too busy for a verdict; the run is in {directory}\n{done.stderr}")
     assert done.returncode == 0, done.stdout + done.stderr
     return json.loads(done.stdout)
 

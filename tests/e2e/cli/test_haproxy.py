@@ -15,6 +15,7 @@ from ha.report import text
 from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_gone
 from tests.e2e.model.etcd.real_etcd import etcd_binary
 from tests.programs import require
+from tests.strangers import as_stranger
 
 pytestmark = [pytest.mark.e2e, pytest.mark.heavy, pytest.mark.timeout(200)]
 
@@ -88,8 +89,9 @@ def test_it_is_the_process_of_the_load_balancers_node_and_started_again_when_kil
 
 
 def _status_for_stranger(target: str, *options: str, scheme: str = "https") -> int:
-    """Send a request without credentials; under root as another user. Return its status, or 0 if it is refused."""
+    """Send a request without credentials, as another user. Return its status, or 0 if it is refused."""
     command = [
+        *as_stranger(),
         str(require("curl")),
         "-sk",
         "--noproxy",
@@ -101,8 +103,7 @@ def _status_for_stranger(target: str, *options: str, scheme: str = "https") -> i
         *options,
         f"{scheme}://{target}",
     ]
-    user = 65534 if os.getuid() == 0 else None
-    return int(subprocess.run(command, user=user, capture_output=True, timeout=20, check=False).stdout)
+    return int(subprocess.run(command, capture_output=True, timeout=20, check=False).stdout)
 
 
 def test_a_cluster_with_haproxy_stays_and_refuses_other_users(tmp_path: Path) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import socket
 from pathlib import Path
 
@@ -12,9 +11,9 @@ import pytest
 from ha.world import Address
 from tests.e2e.cli.ha import ha, passing_run, processes_of, wait_for_output, wait_gone
 from tests.e2e.clients.conftest import RECENT, Client
-from tests.e2e.clients.test_strangers import NOBODY, _connect
 from tests.e2e.world.in_fabric import require_namespaces
 from tests.programs import require
+from tests.strangers import socket_of_stranger
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(200)]
 
@@ -81,9 +80,9 @@ def test_kubectl_and_services_reach_a_kept_cluster(tmp_path: Path) -> None:
         with socket.create_connection(Address(node, port), timeout=10) as sock, sock.makefile("rb") as response:
             sock.sendall(b"GET / HTTP/1.0\r\n\r\n")
             assert b"Welcome to nginx" in response.read()
-        if os.getuid() == 0:
-            with _connect(Address(node, port), NOBODY) as stranger:
-                assert stranger.recv(1) == b""
+        with socket_of_stranger() as stranger:
+            stranger.connect(Address(node, port))
+            assert stranger.recv(1) == b""
     finally:
         ha("down", "--all", home=tmp_path)
     assert wait_gone(tmp_path, within_s=2) == []

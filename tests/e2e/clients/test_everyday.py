@@ -90,9 +90,8 @@ def test_clients_work_while_the_node_of_the_etcd_leader_is_down(name: str, custo
             retry_s = 30 + (DEAD_WATCH_S if is_real(kubeconfig) else 0)
             run_script(main + HELM + METRICS, RECENT / "kubectl", kubeconfig, name, tmp_path, retry_s)
             run_program("official", kubeconfig, name, custom)
-            if os.getuid() == 0:  # this cluster has a load balancer, unlike the shared one
-                assert_every_port_refuses_other_users(kubeconfig)
             assert fault.poll() is None, "the node is still down"
+            assert_every_port_refuses_other_users(kubeconfig)  # this cluster has a load balancer, unlike the shared one
         finally:
             fault.send_signal(signal.SIGINT)
             fault.communicate()

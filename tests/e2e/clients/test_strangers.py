@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import select
 import socket
 import sys
@@ -12,24 +11,14 @@ from pathlib import Path
 import pytest
 
 from ha.world import Address
+from ha.world.real.network import actual_port
 from tests.e2e.clients.conftest import state_of
+from tests.strangers import socket_of_stranger
 from tests.unit.model.node.proxy.test_dns import query
 
 pytestmark = pytest.mark.e2e
 
-NOBODY = 65534
 LISTEN = "0A"
-
-
-def _connect(address: Address, uid: int, kind: int = socket.SOCK_STREAM) -> socket.socket:
-    os.seteuid(uid)
-    try:
-        sock = socket.socket(type=kind)
-    finally:
-        os.seteuid(0)
-    sock.settimeout(10)
-    sock.connect(address)
-    return sock
 
 
 def assert_every_port_refuses_other_users(kubeconfig: Path) -> None:
@@ -40,11 +29,12 @@ def assert_every_port_refuses_other_users(kubeconfig: Path) -> None:
         ip, port = (int(number, 16) for number in fields[1].split(":"))
         address = Address(socket.inet_ntoa(ip.to_bytes(4, sys.byteorder)), port)
         if fields[3] == LISTEN and address.ip in ips:
-            with _connect(address, 0) as owner, _connect(address, NOBODY) as stranger:
+            with socket_of_stranger() as stranger, socket.create_connection(address, timeout=10) as owner:
+                stranger.connect(address)
                 assert stranger.recv(1) == b"", address
                 assert select.select([owner], [], [], 0)[0] == [], address
             ports.add(port)
-    assert ports >= {53, 2379, 2380, 6443, 7070, 7071, 8404, 10249, 10250}
+    assert ports >= {actual_port(53), 2379, 2380, 6443, 7070, 7071, 8404, 10249, 10250}
 
 
 def test_a_fault_needs_the_token(kubeconfig: Path) -> None:
@@ -57,11 +47,12 @@ def test_a_fault_needs_the_token(kubeconfig: Path) -> None:
             assert bool(keeper.recv(1)) == is_injected
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="only root can act as another user")
 def test_dns_ignores_datagrams_of_other_users(kubeconfig: Path) -> None:
-    server = Address(state_of(kubeconfig)["nodes"][0]["address"], 53)
-    with _connect(server, NOBODY, socket.SOCK_DGRAM) as stranger, _connect(server, 0, socket.SOCK_DGRAM) as owner:
+    server = Address(state_of(kubeconfig)["nodes"][0]["address"], actual_port(53))
+    with socket_of_stranger(socket.SOCK_DGRAM) as stranger, socket.socket(type=socket.SOCK_DGRAM) as owner:
+        owner.settimeout(10)
         for client in (stranger, owner):
+            client.connect(server)
             client.send(query("kubernetes.default.svc.cluster.local"))
         assert owner.recv(512)
         assert select.select([stranger], [], [], 0)[0] == []

@@ -87,8 +87,6 @@ def test_a_rollout_is_followed_and_undone(kubectl: Client, name: str, kind: str,
 
 
 def test_a_cron_job_is_started_by_hand(kubectl: Client, name: str) -> None:
-    if int(json.loads(kubectl("version", "--client", "-o", "json"))["clientVersion"]["minor"].rstrip("+")) < 21:
-        pytest.skip("this kubectl knows CronJobs only in v1beta1, which the server does not serve")
     job = {"spec": {"template": {"spec": {**TEMPLATE["spec"], "restartPolicy": "Never"}}}}
     kubectl("apply", "-f", "-", stdin=manifest("CronJob", "batch/v1", name, schedule="0 0 1 1 *", jobTemplate=job))
     assert kubectl("get", "cronjob", name).splitlines()[1].split()[:6] == [name, "0", "0", "1", "1", "*"]

@@ -2,7 +2,6 @@
 
 import errno
 import json
-import shutil
 import subprocess
 import sys
 import time
@@ -18,6 +17,7 @@ from ha.world.real import vdso
 from ha.world.real.requirements import fault_refusals
 from tests.e2e.systems.test_own_system import running_system, until
 from tests.e2e.world.in_fabric import require_namespaces
+from tests.programs import require, unavailable
 
 SERVER = {"command": [sys.executable, "-S", "{here}/clock_and_disk.py"], "ready": {"tcp": 8000}}
 CAREFUL = "test -e a || echo ok >a; while grep -qx ok a && echo >>b && sync b; do sleep 0.02; done; exit 1"
@@ -27,7 +27,7 @@ CAREFUL = "test -e a || echo ok >a; while grep -qx ok a && echo >>b && sync b; d
 def _machine():
     require_namespaces()
     if refusals := fault_refusals():
-        pytest.skip(str(refusals))
+        unavailable(str(refusals))
 
 
 async def call(lab, function):
@@ -92,7 +92,7 @@ async def test_writes_that_need_no_sync_are_named_as_limits(tmp_path, is_direct)
     async with running_system(tmp_path, SERVER) as lab:
         assert await call(lab, "write") == 0
         if await call(lab, "open_direct" if is_direct else "open_synchronous") < 0:
-            pytest.skip("the file system has no O_DIRECT")
+            unavailable("the file system has no O_DIRECT")
         assert ("O_DSYNC" in str(await lab.world.impose(DiskError("server-1")))) != is_direct
         cut = await lab.world.power.cut("server-1", partial(lab.world.signal, "server-1", "kill"))
         assert ("O_DIRECT" in str(cut)) == is_direct
@@ -123,10 +123,9 @@ async def test_the_same_exit_on_a_sound_disk_is_final(tmp_path):
             await lab.wait_ready()
 
 
-@pytest.mark.skipif(not shutil.which("as"), reason="needs binutils")
 def test_the_bytes_of_the_stub_match_their_source(tmp_path):
     lines = [line.partition(" | ")[2] for line in vdso.LISTING.splitlines()]
     source = "\n".join([".intel_syntax noprefix", *lines, f".org {vdso.OFFSET_AT}", "offset_ns:\n"])
-    subprocess.run(["as", "-o", "stub"], input=source.encode(), cwd=tmp_path, check=True)
-    subprocess.run(["objcopy", "-O", "binary", "-j", ".text", "stub"], cwd=tmp_path, check=True)
+    subprocess.run([require("as"), "-o", "stub"], input=source.encode(), cwd=tmp_path, check=True)
+    subprocess.run([require("objcopy"), "-O", "binary", "-j", ".text", "stub"], cwd=tmp_path, check=True)
     assert (tmp_path / "stub").read_bytes() == vdso.assemble()[0].ljust(vdso.OFFSET_AT, b"\0")

@@ -16,12 +16,10 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 
-import pytest
-
 from ha.world.real.namespaces.fabric import Fabric
 from ha.world.real.namespaces.probe import probe
 from ha.world.real.namespaces.syscalls import enter_namespaces
-from tests.programs import IN_CI
+from tests.programs import unavailable
 
 ADDRESSES = {"a": "10.7.0.10", "b": "10.7.0.11", "c": "10.7.0.12"}
 AB, BA = (("a", "b"),), (("b", "a"),)
@@ -33,9 +31,9 @@ _probe = cache(probe)
 
 
 def require_namespaces() -> None:
-    """Skip the test on a machine that refuses namespaces. In CI it runs, and fails."""
-    if not IN_CI and (refusal := _probe()) is not None:
-        pytest.skip(str(refusal))
+    """Skip the test on a machine that refuses namespaces. In CI it fails."""
+    if (refusal := _probe()) is not None:
+        unavailable(str(refusal))
 
 
 def in_fabric(body: Callable[[Fabric], None]) -> Callable[[], None]:

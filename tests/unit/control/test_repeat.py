@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 import shlex
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -9,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from ha.control.repeat import command
+from tests.programs import require
 
 WORDS = ["run", "my files/a.yaml", "--seed", "7"]
 
@@ -39,11 +39,10 @@ def test_activated_environment_and_uvx_need_no_uv_run(variable: str, uv: Path, m
     assert command(WORDS) == "ha run 'my files/a.yaml' --seed 7"
 
 
-@pytest.mark.skipif(shutil.which("uv") is None, reason="this machine has no uv on its PATH")
 def test_uv_run_sets_the_variables(monkeypatch: pytest.MonkeyPatch) -> None:
     for variable in ("UV", "VIRTUAL_ENV"):
         monkeypatch.delenv(variable, raising=False)
     source = "from ha.control.repeat import command; print(command(['--version']))"
-    line = ["uv", "run", "--offline", "--no-sync", "python", "-c", source]
+    line = [require("uv"), "run", "--offline", "--no-sync", "python", "-c", source]
     done = subprocess.run(line, capture_output=True, text=True, timeout=60, check=True)
     assert shlex.split(done.stdout) == ["uv", "run", "ha", "--version"]

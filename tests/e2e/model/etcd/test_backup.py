@@ -15,6 +15,7 @@ from ha.model.etcd.backup import decode_backup
 from ha.model.etcd.client import EtcdClient
 from ha.model.etcd.errors import CompactedError
 from tests.e2e.model.etcd.real_etcd import LOOPBACK, etcd_binary, etcd_version, our_member, real_etcd
+from tests.programs import unavailable
 
 pytestmark = pytest.mark.e2e
 
@@ -69,7 +70,7 @@ async def test_our_member_continues_from_a_snapshot_of_the_real_etcd(tmp_path: P
         assert decode_backup(await client.snapshot(theirs)).revision == newest
     flags = [f"--bump-revision={bump}", "--mark-compacted"] if bump else []
     if bump and etcd_version() < (3, 5, 10):
-        pytest.skip("this etcdutl cannot bump the revision")
+        unavailable("this etcdutl cannot bump the revision")
     await run("etcdutl", "snapshot", "restore", file, "--data-dir", str(tmp_path / "ours" / "data"), *flags)
     async with (
         our_member(tmp_path, heartbeat_s=0.02, election_s=0.2) as ours,

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from ha.world.real.sandbox import Sandbox
-from tests.programs import require
+from tests.programs import require, unavailable
 
 INSIDE = """
 import os, sys, msgspec
@@ -43,7 +43,7 @@ def test_only_a_runbook_for_the_host_changes_files_in_the_home(tmp_path: Path, *
     script = f"cd {home} && mkdir -p .kube && for name in {' '.join(FILES)}; do printf node >$name; done"
     as_user = [require("unshare"), "--map-user=1000", "--map-group=1000"]
     if subprocess.run([*as_user, "--mount", "true"], check=False).returncode:
-        pytest.skip("this machine refuses namespaces")
+        unavailable("this machine refuses namespaces")
     subprocess.run([*as_user, sys.executable, "-c", INSIDE, msgspec.json.encode(sandbox).decode(), script], check=True)
     sandbox.clean_up()
     changed = tuple(name for name in FILES if (home / name).read_text() != "user")
