@@ -10,6 +10,7 @@ import importlib
 import importlib.util
 import inspect
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Collection, Mapping
@@ -43,6 +44,10 @@ _PARAMETERS: Mapping[str, tuple[str, ...]] = {
     "elements": (),
     "transact": ("steps",),
 }
+_PROXY_VARIABLE = re.compile(
+    r"(\w+_)?(all|ftps?|grpc|https?|no|rsync|socks\w*|wss?)_proxy|socks\d?_server", re.IGNORECASE
+)
+"""Clients do not inherit these, because the network of a System reaches no proxy of the machine."""
 _PARAMETERS_IF_NEEDED: Mapping[str, tuple[str, ...]] = {
     "compare_and_set": ("key", "expected", "value"),
     "enqueue": ("queue", "message"),
@@ -145,7 +150,8 @@ def server_command(system: SystemSpec, *arguments: str) -> tuple[list[str], dict
 
     path = [*(one.directory for one in client_bundles(system)), *(Path(entry).absolute() for entry in sys.path)]
     argv = [sys.executable, "-P", "-u", "-m", "ha.custom.clients.server", system.client.type, system.here, *arguments]
-    return argv, {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, path))}
+    inherited = {name: value for name, value in os.environ.items() if not _PROXY_VARIABLE.fullmatch(name)}
+    return argv, {**inherited, "PYTHONPATH": os.pathsep.join(map(str, path))}
 
 
 def check_client(system: SystemSpec, file: Path | str) -> None:

@@ -203,3 +203,15 @@ async def test_an_idle_http_client_does_not_block_a_server_with_one_thread(ip):
         with http_server(ip):
             assert await new().call("write", "x", "a") == Response("ok")
             assert await new().call("read", "x") == Response("ok", "a")
+
+
+async def test_a_client_inherits_every_variable_but_those_of_proxies(tmp_path, ip, monkeypatch):
+    proxies = ["http_proxy", "HTTPS_PROXY", "All_Proxy", "grpc_proxy", "SOCKS5_PROXY", "no_proxy"]
+    for name in [*proxies, "DATABASE_PROXY"]:
+        monkeypatch.setenv(name, "inherited")
+    (tmp_path / "mine.py").write_text(f"{SYNC}\nMine.read = lambda self, key: os.environ.get(key)")
+    async with sessions(ip, system_of("mine:Mine", here=tmp_path)) as new:
+        session = new()
+        assert await session.call("read", "DATABASE_PROXY") == Response("ok", "inherited")
+        for name in proxies:
+            assert await session.call("read", name) == Response("ok", None)
