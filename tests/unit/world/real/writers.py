@@ -16,7 +16,7 @@ RIGHT = {
     "other-process": ("f=new()", "write(f,r); system('sync -d f')"),
     "o-sync": ("g=new(O_SYNC); f=dup(g); close(g)", "write(f,r)"),
     "o-dsync": ("", "f=open(f'/dev/fd/{old}',O_RDWR|O_DSYNC); pwrite(f,r,at); close(f)"),
-    "rwf-dsync": ("f=new()", "pwritev(f,[r],at,2)"),
+    "rwf-dsync": ("f=new()", "write_with_dsync(f,r,at)"),
     "msync": ("f=new(); ftruncate(f,M); m=mmap.mmap(f,0)", "m.write(r); m.flush()"),
     "mmap-fsync": ("m=mmap.mmap(old,0)", "m.write(r); fsync(old)"),
     "syncfs": ("f=new(); idle=open('/proc',0)", "write(f,r); libc.syncfs(idle)"),  # counts for any file system
@@ -58,6 +58,13 @@ def new(flags: int = 0, name: str = "f") -> int:
     fd = os.open(name, os.O_RDWR | os.O_CREAT | flags)
     os.fsync(top)
     return fd
+
+
+def write_with_dsync(fd: int, data: bytes, offset: int) -> None:
+    """Call pwritev2(2) with RWF_DSYNC. In the Python of conda-forge, `os.pwritev` takes no flags."""
+    buffer = ctypes.create_string_buffer(data)
+    vector = struct.pack("PN", ctypes.addressof(buffer), len(data))
+    assert libc.pwritev2(fd, vector, 1, ctypes.c_long(offset), 2) == len(data)
 
 
 def queue(fd: int) -> Callable[[], None]:
