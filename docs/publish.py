@@ -23,7 +23,6 @@ import subprocess  # noqa: TID251  (a script, not a component)
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from multiprocessing import cpu_count
 from os.path import relpath  # noqa: TID251
 from pathlib import Path
 from typing import get_args
@@ -42,6 +41,7 @@ from ha.manual import questions
 from ha.manual.comparison import FRONT, MEASURED, RECORDED, REMEDIES, REPAIRS, SETTINGS, SIMULATED, provenance
 from ha.report import benchmark
 from ha.spec.vocabulary import MutantName
+from ha.world.real.machine_load import whole_cores
 
 ROOT = Path(__file__).resolve().parents[1]
 WORK = ROOT / "runs" / "publish"
@@ -166,7 +166,7 @@ def publish_questions() -> None:
         return questions.figures(msgspec.json.decode(file.read_bytes(), type=Result))
 
     commands = questions.commands()
-    with ThreadPoolExecutor(cpu_count()) as pool:
+    with ThreadPoolExecutor(whole_cores()) as pool:
         answers = questions.Answers(commit=commit, runs=dict(zip(commands, pool.map(simulate, commands), strict=True)))
     questions.DATA.write_bytes(msgspec.json.encode(answers) + b"\n")
 

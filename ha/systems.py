@@ -8,7 +8,7 @@ from pkgutil import resolve_name
 from ha.spec import Experiment, Topology
 from ha.system import System
 from ha.world.real.etcd_restore import require_restore_tool
-from ha.world.real.requirements import require_packages, require_programs
+from ha.world.real.requirements import require_packages, require_programs, require_real_world
 from ha.world.real.sandbox import require_sandbox
 
 SYSTEMS: dict[str, tuple[str, str | None]] = {
@@ -29,6 +29,7 @@ def require_runnable(topology: Topology, path: Path | str, experiment: Experimen
 
     With an experiment, also check the tools and the sandbox of its steps.
     """
+    require_real_world(topology)
     require_packages(topology, path)
     if check := SYSTEMS[topology.system_name][1]:
         resolve_name(check)(topology.rules.fields(), path)

@@ -18,6 +18,7 @@ from pathlib import Path
 
 import trio
 
+from ha.spec.platforms import IS_LINUX
 from ha.world.real.doctor import check_load
 from ha.world.real.machine_load import measure_load
 from tests.programs import IN_CI, unavailable
@@ -31,7 +32,7 @@ _is_exclusive = False
 @contextmanager
 def shared() -> Iterator[None]:
     """Wait until no test needs the whole machine, unless this process has idle priority."""
-    if os.sched_getscheduler(0) != os.SCHED_IDLE:
+    if not IS_LINUX or os.sched_getscheduler(0) != os.SCHED_IDLE:
         _acquire(LOCK_SH)
     try:
         yield

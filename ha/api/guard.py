@@ -7,6 +7,8 @@ It waits for SIGTERM or for the end of its parent OWNER. Finally it stops all it
 It has its own session, so Ctrl-C and a kill of the owner's process group do not reach it. It polls the pid of its
 parent. Rejected: ``PR_SET_PDEATHSIG`` (it fires when the *thread* that started us ends), and a pipe from the owner (the
 owner's forks keep it open).
+
+On macOS it stops only the command. That is a simulation, whose processes end with their parents.
 """
 
 from __future__ import annotations
@@ -23,31 +25,33 @@ from pathlib import Path
 EXITED = "ha-exit-code "
 """The beginning of the line with the exit code."""
 _PR_SET_CHILD_SUBREAPER = 36
+_IS_LINUX = sys.platform == "linux"  # importing `ha.spec` or `lifeline` would delay every command
 _POLL_S = 0.2
+_SIGNALS = {signal.SIGTERM, signal.SIGCHLD, signal.SIGALRM}
 _GRACE_S = 15.0
 """Longer than an interrupted ``ha up`` waits for its keeper."""
 
 
 def _main(owner: int, cluster: str, words: Sequence[str]) -> None:
-    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # importing `lifeline` would delay every command
-    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if the owner ignores it, exit codes are lost
-    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM, signal.SIGCHLD})
+    if _IS_LINUX:
+        ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+    for number in _SIGNALS:
+        signal.signal(number, lambda *_: None)  # an ignored signal may be lost, and with SIGCHLD the exit codes
+    signal.setitimer(signal.ITIMER_REAL, _POLL_S, _POLL_S)  # macOS lacks sigtimedwait
+    command = [sys.executable, "-P", "-m", "ha.cli.main", *words]
+    pid = os.posix_spawn(sys.executable, command, os.environ, setsigmask=(), setsigdef={signal.SIGTERM})
     try:
-        _execute(owner, words)
+        _watch(owner, pid)
     finally:
-        _stop_children()
+        _stop_children(pid)
         if cluster:
             _delete(cluster)
 
 
-def _execute(owner: int, words: Sequence[str]) -> None:
-    """Execute the command, and return when the owner has ended or sent SIGTERM."""
-    command = [sys.executable, "-P", "-m", "ha.cli.main", *words]
-    pid = os.posix_spawn(sys.executable, command, os.environ, setsigmask=(), setsigdef={signal.SIGTERM})
-    while os.getppid() == owner:
-        received = signal.sigtimedwait({signal.SIGTERM, signal.SIGCHLD}, _POLL_S)
-        if received is not None and received.si_signo == signal.SIGTERM:
-            return
+def _watch(owner: int, pid: int) -> None:
+    """Report the exit of the command, and return when the owner has ended or sent SIGTERM."""
+    while os.getppid() == owner and signal.sigwait(_SIGNALS) != signal.SIGTERM:
         if (code := _reap().get(pid)) is not None:
             os.write(sys.stderr.fileno(), f"\n{EXITED}{code}\n".encode())
             pid = 0
@@ -62,17 +66,25 @@ def _reap() -> dict[int, int]:
     return codes
 
 
-def _stop_children() -> None:
+def _stop_children(command_pid: int) -> None:
     """Send each child one SIGTERM, and SIGKILL after the grace period. The orphans of a child become children."""
     deadline = time.monotonic() + _GRACE_S
     terminated: set[int] = set()
-    while children := _children():
+    while children := _children() if _IS_LINUX else _running(command_pid):
         is_late = time.monotonic() > deadline
         for pid in children if is_late else children - terminated:
             os.kill(pid, signal.SIGKILL if is_late else signal.SIGTERM)
         terminated |= children
-        signal.sigtimedwait({signal.SIGCHLD}, _POLL_S)
+        signal.sigwait(_SIGNALS)
         _reap()
+
+
+def _running(child: int) -> set[int]:
+    """Return the pid of a child, unless it has exited."""
+    try:
+        return set() if os.waitpid(child, os.WNOHANG)[0] else {child}
+    except ChildProcessError:
+        return set()
 
 
 def _children() -> set[int]:

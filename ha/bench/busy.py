@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from os import sched_getaffinity  # noqa: TID251  (an instrument of the real world)
 
 import trio
 
 from ha.world import Host, World
+from ha.world.real.machine_load import whole_cores
 
-NODES = [f"busy-{core}" for core in sorted(sched_getaffinity(0))]
+NODES = [f"busy-{core}" for core in range(whole_cores())]
 """One node per core. The caller of `cores` must create its world with these nodes."""
 
 

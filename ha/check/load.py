@@ -48,6 +48,8 @@ class TimerSample(NamedTuple):
 
     at_s: float
     late_s: float
+    throttled_periods: int = 0
+    """How often a CPU quota has stopped the run so far."""
 
 
 def idle_workloads(
@@ -105,7 +107,7 @@ def overload(
         _slow_service(undisturbed, load_start_s, first_fault_s),
         late_timers(timers, _LATE_ELECTIONS * timings.etcd_election, load_start_s),
     )
-    return next(signs, None)
+    return throttling(timers, load_start_s) or next(signs, None)
 
 
 def _unrest(
@@ -140,6 +142,17 @@ def _slow_service(undisturbed: Sequence[Operation], start_s: float, until_s: flo
     taken_ms = latencies_ms(undisturbed)
     if taken_ms and median(taken_ms) > _LATENCY_MS:
         yield f"requests took {median(taken_ms):.0f} ms before the first fault"
+
+
+def throttling(timers: Sequence[TimerSample], since_s: float = 0.0) -> str | None:
+    """Return a clause if a CPU quota often stopped the run. Each stop counts like a late timer."""
+    stops_s: list[float] = []
+    for earlier, later in pairwise(timer for timer in timers if timer.at_s >= since_s):
+        stops_s += [later.at_s] * (later.throttled_periods - earlier.throttled_periods)
+    for first_s, last_s in zip(stops_s, stops_s[_HICCUPS:], strict=False):
+        if last_s - first_s < _HICCUPS_S:
+            return f"its CPU quota ran out {len(stops_s)} times, from {stops_s[0]:.0f} s on"
+    return None
 
 
 def late_timers(timers: Sequence[TimerSample], limit_s: float, since_s: float = 0.0) -> Iterator[str]:

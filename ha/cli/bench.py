@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import sys
-from multiprocessing import cpu_count
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -27,12 +26,15 @@ from ha.spec.comparison import Comparison
 from ha.spec.fidelity import Fidelity
 from ha.spec.load import load_benchmark
 from ha.spec.parameters import set_words, split_reference
+from ha.spec.platforms import require_linux
 from ha.spec.verdict_benchmark import Verdicts
+from ha.world.real.machine_load import whole_cores
 from ha.world.real.system_programs import missing_bundles
 
 
 def bench(arguments: argparse.Namespace) -> int:
     spec = load_benchmark(arguments.file, parameters=arguments.set, **topology_options(arguments))
+    _require_platform(spec)
     if arguments.case:
         spec = _only(spec, arguments.case)
     elif isinstance(spec, Verdicts):
@@ -76,6 +78,11 @@ def bench(arguments: argparse.Namespace) -> int:
     return errors.FAILED if result.targets_met is False else errors.OK
 
 
+def _require_platform(spec: Benchmark) -> None:
+    if not isinstance(spec, Comparison):  # a comparison may be simulated, so `with_programs` checks it
+        require_linux("this benchmark", "compare simulations with `ha compare --world sim`")
+
+
 def _require_packages(spec: Benchmark, install: str) -> None:
     """Name one command for all systems, where `with_programs` would stop at the first."""
     systems = [system for one in spec.topologies.values() for system, _ in one.rules.user_programs()]
@@ -101,7 +108,12 @@ def _measure(spec: Benchmark, arguments: argparse.Namespace, directory: Path) ->
     progress = BenchmarkProgress(progress_console())
     try:
         return run_benchmark(
-            spec, jobs=arguments.jobs or cpu_count(), listener=progress, directory=directory, repeat=repeat, keep=_keep
+            spec,
+            jobs=arguments.jobs or whole_cores(),
+            listener=progress,
+            directory=directory,
+            repeat=repeat,
+            keep=_keep,
         )
     except CannotMeasureError as error:
         raise CommandError(str(error), errors.INCONCLUSIVE) from error

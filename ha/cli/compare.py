@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from itertools import chain, product
 from math import prod
-from multiprocessing import cpu_count
 from pathlib import Path
 
 import msgspec
@@ -35,6 +34,7 @@ from ha.spec.parameters import Values, join_reference, require_applied
 from ha.spec.problems import NOTES, Problems, SpecError
 from ha.spec.vocabulary import WorldName
 from ha.system import StartFailedError
+from ha.world.real.machine_load import whole_cores
 
 _REAL_ROUNDS = 3
 """Of the real control plane. All are full, because short rounds miss the degradation that it shows."""
@@ -161,7 +161,7 @@ def run_comparison(spec: Comparison, arguments: argparse.Namespace, target: Path
     try:
         result = measure(
             spec,
-            jobs=arguments.jobs or cpu_count(),
+            jobs=arguments.jobs or whole_cores(),
             listener=BenchmarkProgress(progress_console()),
             directory=target,
             repeat=repeat,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 from functools import partial
-from multiprocessing import cpu_count
 from pathlib import Path
 from pkgutil import resolve_name
 from secrets import randbelow
@@ -34,6 +33,7 @@ from ha.spec.document import Document
 from ha.spec.kubernetes.engines import engine_of
 from ha.spec.load import load_document, load_scenario, load_topology
 from ha.spec.parameters import require_applied
+from ha.world.real.machine_load import whole_cores
 
 _BUDGET_S = 60.0
 
@@ -130,7 +130,7 @@ def _check_writable(path: Path) -> None:
 
 
 async def _search(space: Space, limits: Limits, tally: Tally, arguments: argparse.Namespace) -> None:
-    opened = cluster(arguments.cluster) if arguments.cluster else processes(arguments.jobs or cpu_count())
+    opened = cluster(arguments.cluster) if arguments.cluster else processes(arguments.jobs or whole_cores())
     write = partial(_write, arguments.out)
     async with opened as workers, background() as nursery:
         with SearchProgress(progress_console(), tally, limits) as progress:

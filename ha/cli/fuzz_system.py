@@ -43,6 +43,7 @@ from ha.report.text import plural
 from ha.spec import Scenario
 from ha.spec.document import Document
 from ha.spec.load import load_scenario
+from ha.spec.platforms import require_linux
 from ha.spec.problems import Problem, SpecError
 from ha.spec.rules import advice
 from ha.spec.write import dump
@@ -110,6 +111,7 @@ class _Findings(Display):
 
 
 def fuzz_system(arguments: argparse.Namespace, limits: Limits, _document: Document | None = None) -> int:
+    require_linux("the search in a System")
     _refuse_options(arguments)
     base = load_scenario(arguments.topology, parameters=arguments.set).scenario
     if not arguments.cluster:  # else each worker checks its machine

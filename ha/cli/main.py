@@ -22,6 +22,7 @@ from ha.control import errors
 from ha.control.escaping import escape, escaping_streams
 from ha.control.messages import AS_DATA, VARIABLE, show_message, show_notes
 from ha.control.repeat import program
+from ha.spec.platforms import require_linux
 from ha.spec.problems import NOTES, SpecError
 
 _COMMANDS = {
@@ -50,6 +51,7 @@ _COMMANDS = {
     "completion": "ha.cli.completion:completion",
 }
 """Commands as entry points: each one is imported when it runs, because all of them together take a second."""
+_ONLY_ON_LINUX = ("up", "status", "wait", "top", "down", "chaos", "step", "install")
 
 _START = """\
 ha breaks a replicated system, and checks what its clients get. Start with:
@@ -97,6 +99,8 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def _run(arguments: argparse.Namespace) -> int:
     try:
+        if arguments.command in _ONLY_ON_LINUX:
+            require_linux(f"`ha {arguments.command}`", "simulate with `ha run stacked-3 --world sim`")
         code: int = resolve_name(_COMMANDS[arguments.command])(arguments)
         sys.stdout.flush()  # here, where a failure can still be reported
     except SpecError as error:
@@ -148,7 +152,7 @@ def _is_reader_gone() -> bool:
     poll = select.poll()
     for stream in (sys.stdout, sys.stderr):
         with suppress(OSError, ValueError):  # not a file, or closed
-            poll.register(stream.fileno(), 0)
+            poll.register(stream.fileno(), select.POLLOUT)  # without an event, macOS reports no hangup
     return any(events & (select.POLLERR | select.POLLHUP) for _, events in poll.poll(0))
 
 

@@ -9,7 +9,7 @@ from math import inf
 from ha.check import before
 from ha.check.checker import Checker, RecordedRun
 from ha.check.fault_limits import is_unread_flip
-from ha.check.load import late_timers
+from ha.check.load import late_timers, throttling
 from ha.check.refusals import without_refusals
 from ha.check.standards import MachineSigns, Overload, Standards
 from ha.check.summary import ended_s, group_of, is_failed
@@ -81,5 +81,9 @@ class CustomStandards(Standards):
                 )
 
     def overload(self, run: RecordedRun, signs: MachineSigns, /) -> Overload | None:
-        sign = signs.frame_loss or next(late_timers(signs.timers, _LATE_TIMER_S, run.load_start_s), None)
+        sign = (
+            signs.frame_loss
+            or throttling(signs.timers, run.load_start_s)
+            or next(late_timers(signs.timers, _LATE_TIMER_S, run.load_start_s), None)
+        )
         return Overload(sign, "a lower rate", bool(signs.lost_frames)) if sign else None

@@ -12,6 +12,7 @@ import ha
 from ha.history.result import Machine
 from ha.spec import Topology
 from ha.world.real.external_programs import program_versions
+from ha.world.real.machine_load import whole_cores
 
 _LIBRARIES = ("httptools", "msgspec", "numpy", "orjson", "pysyncobj", "trio")
 _LOAD_PER_CORE = 2.0
@@ -19,26 +20,17 @@ _LOAD_PER_CORE = 2.0
 
 def machine() -> Machine:
     """Return the properties of this machine that affect measurements."""
-    total_kib = next(
-        int(line.split()[1])
-        for line in Path("/proc/meminfo").read_text(encoding="utf-8").splitlines()
-        if line.startswith("MemTotal:")
-    )
     return Machine(
         system=f"{platform.system()} {platform.release()} {platform.machine()}",
-        cores=_cores(),
-        memory_bytes=total_kib * 1024,
+        cores=whole_cores(),
+        memory_bytes=os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
         python=platform.python_version(),
     )
 
 
-def _cores() -> int:
-    return Path("/proc/cpuinfo").read_text(encoding="utf-8").count("\nprocessor\t") + 1
-
-
 def excessive_load() -> str | None:
     """Return the load average of the last minute in words if it is too high for a cluster to start."""
-    load, cores = os.getloadavg()[0], _cores()
+    load, cores = os.getloadavg()[0], os.cpu_count() or 1  # both are of the whole machine, also in a container
     return f"load average {load:.0f} on {cores} cores" if load > _LOAD_PER_CORE * cores else None
 
 

@@ -19,7 +19,7 @@ import trio
 
 from ha.chaos import Injector
 from ha.check.before import unserved
-from ha.check.load import TimerSample
+from ha.check.load import TimerSample, throttling
 from ha.check.violation import Violation
 from ha.concurrency import background
 from ha.experiment import environment
@@ -41,7 +41,7 @@ from ha.system.protocols import Diagnosable
 from ha.system.supervisor import OverdueExit
 from ha.workload import Arrivals, LoadGenerator, NotSetUpError
 from ha.world import Host, NotAttestedError, Random, World
-from ha.world.real.machine_load import sample_timers
+from ha.world.real.machine_load import Throttling, sample_timers
 
 _AFTER_FAILED_STEP_S = 3.0
 """The run has failed, and half a repair may never become ready. Recovery and inspection each get this long."""
@@ -124,7 +124,11 @@ async def execute(
     """
     topology, nodes = scenario.topology, machines(scenario.topology, [scenario.experiment])
     timers: list[TimerSample] = []
-    sample = partial(sample_timers, lambda late_s: timers.append(TimerSample(recording.now_s(), late_s)))
+
+    async def sample() -> None:
+        quota = Throttling()
+        await sample_timers(lambda late_s: timers.append(TimerSample(recording.now_s(), late_s, quota.periods())))
+
     try:
         with unwrapped_errors():
             # Virtual time has no late timers, and another task would change the simulation.
@@ -135,7 +139,9 @@ async def execute(
                 running = system.deploy(world, topology, str(seed), [scenario.experiment])
                 observed = await _Run(running, scenario, recording, begin_faults).run()
     except (NotReadyError, NotSetUpError) as error:
-        busy = environment.excessive_load() if is_real_time and not isinstance(error, StartFailedError) else None
+        if not is_real_time or isinstance(error, StartFailedError):
+            raise
+        busy = throttling(timers) or environment.excessive_load()
         if busy is None:
             raise
         raise type(error)(f"{error}\n    also, the machine is too busy ({busy})") from error

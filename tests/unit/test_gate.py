@@ -43,10 +43,10 @@ def test_a_missing_program_never_passes(in_ci, outcome, monkeypatch):
     assert raised.type is outcome
 
 
-@pytest.mark.parametrize(("policy", "locks"), [(os.SCHED_OTHER, 1), (os.SCHED_IDLE, 0)])
+@pytest.mark.parametrize(("policy", "locks"), [("SCHED_OTHER", 1), ("SCHED_IDLE", 0)])
 def test_only_a_test_at_idle_priority_runs_beside_a_real_run(policy, locks, monkeypatch):
     taken = []
-    monkeypatch.setattr(os, "sched_getscheduler", lambda _: policy)
+    monkeypatch.setattr(os, "sched_getscheduler", lambda _: getattr(os, policy))
     monkeypatch.setattr(machine, "_acquire", taken.append)
     with machine.shared():
         assert len(taken) == locks

@@ -9,7 +9,7 @@
 * `socket_owners`: the nodes of external programs that dial
 * `disk`, `disk_corruption`: files
 * `disturbances`, `shared_memory`: how disturbances reach all processes, and how their effects are counted
-* `doctor`, `machine_load`, `external_programs`: what this machine can do
+* `doctor`, `machine_load`, `cgroups`, `external_programs`: what this machine can do
 * `installation`: downloads real programs into the user's cache
 * `daemon`: processes that outlive the command that started them
 """

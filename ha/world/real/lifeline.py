@@ -4,6 +4,8 @@ When the parent ends, even by SIGKILL, the kernel kills this process (``PR_SET_P
 the process is stopped, too. A fork does not inherit the setting, so every process calls `die_with_parent` itself. The
 parent may die before that call; comparing its pid afterwards detects this.
 
+macOS has no such setting. It runs only simulations, whose processes are never stopped, so a thread polls there.
+
 "Parent" means the *thread* that forked. That is why the supervisor starts the zygote from its main thread.
 
 The zygote runs this file as a script, so that it is protected before the imports, which take longest. Hence nothing of
@@ -18,20 +20,31 @@ import gc
 import os
 import signal
 import sys
+import threading
 
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _PR_SET_CHILD_SUBREAPER = 36
+_POLL_S = 0.1
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def die_with_parent(parent: int) -> None:
     """Bind this process to its parent with that pid. Exits at once when the parent is already gone."""
-    if _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0) != 0:
+    if not hasattr(_libc, "prctl"):
+        threading.Thread(target=_exit_after, args=(parent,), daemon=True).start()
+    elif _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0) != 0:
         error = ctypes.get_errno()
         raise OSError(error, f"prctl(PR_SET_PDEATHSIG): {os.strerror(error)}")
     if os.getppid() != parent:
         os._exit(1)
+
+
+def _exit_after(parent: int) -> None:
+    signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # they must interrupt the main thread
+    while os.getppid() == parent:
+        threading.Event().wait(_POLL_S)  # a simulation replaces `time.sleep`
+    os._exit(1)
 
 
 def adopt_orphans() -> None:

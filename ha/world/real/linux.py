@@ -2,6 +2,8 @@
 
 Python defines a function or a constant only if the headers of its build machine do. conda-forge and uv build on old
 systems, so their Pythons lack these even on a recent kernel. Every build uses this module, so all run the same code.
+
+Every module must be importable on macOS. So the constants of Linux that an import needs are here too.
 """
 
 from __future__ import annotations
@@ -14,6 +16,9 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 TCP_NOTSENT_LOWAT = 25
+EPOLLERR, EPOLLHUP, EPOLLRDHUP = 0x8, 0x10, 0x2000
+SPLICE_F_MOVE, SPLICE_F_NONBLOCK = 1, 2
+NETLINK_ROUTE = 0
 
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN, _PIDFD_GETFD = 424, 434, 438
 """Numbers of system calls. They are the same on x86, Arm, RISC-V, PowerPC and s390."""

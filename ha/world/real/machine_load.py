@@ -2,21 +2,27 @@
 
 A late heartbeat looks like a failed leader. So on a busy machine a cluster with short timeouts fails over without any
 fault, and a run does not test its claim. `measure_load` measures before a run, `sample_timers` during one.
+
+A CPU quota stops all processes for a part of each 100 ms. Timers hardly show that, so `Throttling` reads the count of
+the kernel.
 """
 
 from __future__ import annotations
 
+import math
 import os
 import tempfile
 import time
-from collections.abc import Callable, Collection, Iterator
-from functools import partial
+from collections.abc import Callable, Iterator
 from itertools import count, pairwise
 from pathlib import Path
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 import msgspec
 import trio
+
+from ha.spec.platforms import IS_LINUX
+from ha.world.real import cgroups
 
 _TIMER_S = 0.01
 _PAUSE_S = 0.02
@@ -34,33 +40,44 @@ async def sample_timers(record: Callable[[float], None]) -> NoReturn:
         record(trio.current_time() - due_s)
 
 
+class Throttling:
+    """Counts how often a CPU quota has stopped this process since this object was created."""
+
+    def __init__(self, root: Path = Path("/")) -> None:
+        self._initial = {quota: quota.throttled_periods() for quota in cgroups.cpu_quotas(root)}
+
+    def periods(self) -> int:
+        return sum(quota.throttled_periods() - initial for quota, initial in self._initial.items())
+
+
 class MachineLoad(msgspec.Struct, frozen=True, kw_only=True):
-    """The load during a measurement. `busy_cores` counts all processes: 1.5 of `cores`, say."""
+    """The load during a measurement. `busy_cores` counts all processes: 1.5 of the `usable_cores`, say."""
 
     timer_delay_ms_max: float
     process_start_ms_max: float
     busy_cores: float
-    cores: int
+    cores: float
 
 
-async def measure_load(duration_s: float = 0.5) -> MachineLoad:
+async def measure_load(duration_s: float = 0.5, root: Path = Path("/")) -> MachineLoad:
     """Measure for `duration_s`. This takes hardly any processor time itself."""
     delays_s: list[float] = []
     starts_s: list[float] = []
-    busy_s, begun_s = _busy_s(), time.monotonic()
+    quotas = cgroups.cpu_quotas(root)
+    before = _read_usage(quotas, root)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(sample_timers, delays_s.append)
-        while not starts_s or time.monotonic() < begun_s + duration_s:
+        while not starts_s or time.monotonic() < before.at_s + duration_s:
             start_s = time.monotonic()
             await trio.run_process(["true"])
             starts_s.append(time.monotonic() - start_s)
             await trio.sleep(_PAUSE_S)
         nursery.cancel_scope.cancel()
-    cores = os.cpu_count() or 1
+    cores = usable_cores(root)
     return MachineLoad(
         timer_delay_ms_max=max(delays_s, default=0.0) * 1000,
         process_start_ms_max=max(starts_s) * 1000,
-        busy_cores=min((_busy_s() - busy_s) / (time.monotonic() - begun_s), cores),
+        busy_cores=cores * _busy_share(before, _read_usage(quotas, root)),
         cores=cores,
     )
 
@@ -78,41 +95,52 @@ def measure_syncs_ms(directory: Path) -> list[float]:
     return durations_ms
 
 
-def _busy_s(processors: Collection[str] = ("cpu",)) -> float:
-    """Processor time of all processes since the machine booted: these lines of /proc/stat, without idle time."""
-    ticks = 0
-    for name, *fields in map(str.split, Path("/proc/stat").read_text().splitlines()):
-        if name in processors:
-            user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, fields[:8])
-            ticks += user + nice + system + irq + softirq + steal
-    return ticks / os.sysconf("SC_CLK_TCK")
-
-
 def busy_shares() -> Iterator[float]:
-    """Yield how busy the processors of this process were since the previous value, from 0 to 1."""
-    processors = [f"cpu{number}" for number in os.sched_getaffinity(0)]
-    readings = ((_busy_s(processors), time.monotonic()) for _ in count())
-    for (busy_before_s, before_s), (busy_s, now_s) in pairwise(readings):
-        yield min(1.0, (busy_s - busy_before_s) / (now_s - before_s) / len(processors))
+    """Yield how busy the `usable_cores` were since the previous value, from 0 to 1."""
+    quotas = cgroups.cpu_quotas()
+    for before, after in pairwise(_read_usage(quotas, Path("/")) for _ in count()):
+        yield _busy_share(before, after)
+
+
+def usable_cores(root: Path = Path("/")) -> float:
+    """Return how many cores this process may use, within its affinity and its CPU quotas."""
+    processors = len(os.sched_getaffinity(0)) if IS_LINUX else os.cpu_count() or 1
+    return min([float(processors), *(quota.cores for quota in cgroups.cpu_quotas(root))])
+
+
+def whole_cores() -> int:
+    """Return the `usable_cores`, rounded up: the number of processes that keep them busy."""
+    return math.ceil(usable_cores())
 
 
 def available(root: Path = Path("/")) -> tuple[float, int]:
     """Return the cores and the free bytes of memory that this process may use, within its cgroups (v1 or v2)."""
-    cores = float(len(os.sched_getaffinity(0)))
     free_bytes = 1024 * int((root / "proc/meminfo").read_text().partition("MemAvailable:")[2].split()[0])
-    for line in _words(root / "proc/self", "cgroup", separator="\n"):
-        _, controllers, own = line.split(":", 2)
-        for group in (Path(f".{own}"), *Path(f".{own}").parents):
-            words = partial(_words, root / "sys/fs/cgroup" / controllers / group)
-            if (quota := words("cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us")) and quota[0].isdecimal():
-                cores = min(cores, int(quota[0]) / int(quota[1]))
-            if (limit := words("memory.max", "memory.limit_in_bytes")) and limit[0].isdecimal():
-                used = [int(size) for name, size in pairwise(words("memory.stat")) if name in ("anon", "total_rss")]
-                free_bytes = min(free_bytes, int(limit[0]) - sum(used))
-    return cores, free_bytes
+    return usable_cores(root), min([free_bytes, *cgroups.free_memory_bytes(root)])
 
 
-def _words(folder: Path, *names: str, separator: str | None = None) -> list[str]:
-    """Return the words in those of the files that can be read."""
-    texts = [(folder / name).read_text() for name in names if os.access(folder / name, os.R_OK)]
-    return [word for text in texts for word in text.split(separator) if word]
+class _Usage(NamedTuple):
+    at_s: float
+    busy_per_core_s: list[float]
+    """Of the processors, and of each quota."""
+
+
+def _read_usage(quotas: list[cgroups.CpuQuota], root: Path) -> _Usage:
+    return _Usage(time.monotonic(), [_busy_per_processor_s(root), *(quota.used_s() / quota.cores for quota in quotas)])
+
+
+def _busy_share(before: _Usage, after: _Usage) -> float:
+    """Return the used share of the processors or of a quota, whichever is highest."""
+    busy_s = max(end - start for start, end in zip(before.busy_per_core_s, after.busy_per_core_s, strict=True))
+    return min(1.0, busy_s / (after.at_s - before.at_s))
+
+
+def _busy_per_processor_s(root: Path) -> float:
+    """Return the mean time for which the processors of this process have worked, for any process."""
+    ticks = {}
+    for name, *fields in map(str.split, (root / "proc/stat").read_text().splitlines()):
+        if (number := name.removeprefix("cpu")).isdecimal():
+            user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, fields[:8])
+            ticks[int(number)] = user + nice + system + irq + softirq + steal
+    processors = ticks.keys() & os.sched_getaffinity(0) or ticks.keys()  # LXC gives them other numbers
+    return sum(ticks[processor] for processor in processors) / len(processors) / os.sysconf("SC_CLK_TCK")

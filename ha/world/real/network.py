@@ -26,6 +26,7 @@ from pathlib import Path
 
 import trio
 
+from ha.spec.platforms import IS_LINUX
 from ha.world import Address, CopyResult, Credentials, Listener, Stream
 from ha.world.copying import copy_chunk, send_chunk
 from ha.world.real.routed_stream import RoutedStream
@@ -45,7 +46,9 @@ _FIRST_SHARED = 192
 _BACKLOG = 1024
 _DATAGRAM_BYTES_MAX = 4096
 _FIRST_FREE_PORT = (
-    int(Path("/proc/sys/net/ipv4/ip_unprivileged_port_start").read_text(encoding="ascii")) if os.geteuid() else 0
+    int(Path("/proc/sys/net/ipv4/ip_unprivileged_port_start").read_text(encoding="ascii"))
+    if IS_LINUX and os.geteuid()
+    else 0
 )
 _MOVED_PORTS = 20000
 

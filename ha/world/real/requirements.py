@@ -16,6 +16,7 @@ from ha.spec.catalogue import resolve
 from ha.spec.kubernetes.engines import PROGRAMS
 from ha.spec.load import load_document
 from ha.spec.parameters import Values, set_words
+from ha.spec.platforms import require_linux
 from ha.spec.problems import Problem, SpecError
 from ha.spec.vocabulary import FaultName
 from ha.world.real import seccomp, vdso
@@ -35,6 +36,13 @@ PROBES: Mapping[FaultName, tuple[Callable[[], str | None], ...]] = {
 }
 """What each fault needs to reach a real program. A probe returns why this machine lacks it, or None."""
 _require_namespaces_once = cache(require_namespaces)
+
+
+def require_real_world(topology: Topology) -> None:
+    """Raise SpecError unless this operating system runs real processes."""
+    if any(topology.rules.user_programs()) or topology.rules.has_foreign_store():
+        require_linux("a run of real programs")
+    require_linux("a real run", "simulate it with --world sim")
 
 
 def require_programs(topology: Topology, path: Path | str) -> Topology:
@@ -88,6 +96,7 @@ def _probe_once(check: Callable[[], str | None]) -> str | None:
 
 def require_faults(topology: Topology, faults: Iterable[FaultName], path: Path | str, field: str = "") -> None:
     """Raise SpecError if this machine cannot apply one of the faults to the real programs of a topology."""
+    require_real_world(topology)
     names = list(faults)
     if topology.rules.has_foreign_store() and (refusals := fault_refusals(names)):
         raise SpecError(

@@ -23,12 +23,13 @@ from typing import NamedTuple, NoReturn
 import trio
 
 from ha.world import CopyResult
+from ha.world.real import linux
 
 _BUFFER_BYTES = 64 * 1024
 _PIPE_BYTES = 1024 * 1024
 """The largest pipe that an unprivileged process may create."""
 _SMALL_BYTES = 4 * 1024
-_SPLICE_FLAGS = os.SPLICE_F_NONBLOCK | os.SPLICE_F_MOVE
+_SPLICE_FLAGS = linux.SPLICE_F_NONBLOCK | linux.SPLICE_F_MOVE
 _MAX_EVENTS = 64
 """Events that are handled before other tasks run."""
 

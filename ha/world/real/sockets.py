@@ -30,7 +30,7 @@ _ACCEPTS_PER_PASS = 64
 _RECEIVE_BYTES = 64 * 1024
 _NOTSENT_LOWAT_BYTES = 16 * 1024
 """As in trio."""
-_ENDED = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
+_ENDED = linux.EPOLLRDHUP | linux.EPOLLHUP | linux.EPOLLERR
 _MAX_EVENTS = 256
 """Events that are handled before other tasks run."""
 _POLL_EVERY_S = 0.0002

@@ -1,8 +1,9 @@
 """Forks a process in which a simulation runs. Both copies of the simulation continue in the same way.
 
 trio keeps an epoll instance and two pairs of sockets, to wake itself up. A fork shares them: one copy would then take
-the wake-ups of the other. So the new process replaces them.
+the wake-ups of the other. So the new process replaces them. On macOS trio keeps a kqueue, which a fork loses.
 """
+# ruff: noqa: SLF001  (trio is pinned)
 
 from __future__ import annotations
 
@@ -13,6 +14,7 @@ import select
 import socket
 import traceback
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any, TypeVar
 
 import trio
@@ -28,14 +30,31 @@ def fork() -> int:
     if pid == 0:
         runner: Any = _run.GLOBAL_RUN_CONTEXT.runner
         io = runner.io_manager
-        _replace(io._force_wakeup)  # noqa: SLF001  (trio is pinned)
+        _replace(io._force_wakeup)
         _replace(runner.entry_queue.wakeup)
-        io._epoll = select.epoll()  # noqa: SLF001
-        io._epoll.register(io._force_wakeup.wakeup_sock, select.EPOLLIN)  # noqa: SLF001
-        for descriptor, waiters in list(io._registered.items()):  # noqa: SLF001
-            waiters.current_flags = 0
-            io._update_registrations(descriptor)  # noqa: SLF001
+        if hasattr(io, "_epoll"):
+            _replace_epoll(io)
+        else:
+            _replace_kqueue(io)
     return pid
+
+
+def _replace_epoll(io: Any) -> None:  # noqa: ANN401  (its class depends on the platform)
+    io._epoll = select.epoll()
+    io._epoll.register(io._force_wakeup.wakeup_sock, select.EPOLLIN)
+    for descriptor, waiters in list(io._registered.items()):
+        waiters.current_flags = 0
+        io._update_registrations(descriptor)
+
+
+def _replace_kqueue(io: Any) -> None:  # noqa: ANN401  (its class depends on the platform)
+    bsd: Any = select  # the types of Linux lack these names
+    with suppress(OSError):  # The descriptor is gone. An older Python would close its number later, when it is reused.
+        io._kqueue.close()
+    io._kqueue = bsd.kqueue()
+    events = [bsd.kevent(io._force_wakeup_fd, bsd.KQ_FILTER_READ, bsd.KQ_EV_ADD)]
+    events += [bsd.kevent(descriptor, kind, bsd.KQ_EV_ADD | bsd.KQ_EV_ONESHOT) for descriptor, kind in io._registered]
+    io._kqueue.control(events, 0)
 
 
 async def run_in_fork(function: Callable[[trio.Nursery], Awaitable[T]]) -> T:

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from ha.check.load import TimerSample, idle_workloads, overload, unsent
+from ha.check.standards import MachineSigns
+from ha.custom.standards import CustomStandards
 from ha.history import ComponentExit, MemberSample, NodeCondition, ReadyChange
 from ha.history.result import NodeRecord
 from ha.spec.timings import FAST, UPSTREAM
@@ -120,3 +124,14 @@ def test_slow_rollouts_and_failed_service_requests_are_no_sign():
     rollouts = [op("rollout", "r", START_S + i / 100, START_S + i / 100 + 2.0) for i in range(300)]
     failed = [op("service", "s", 2.5 + i / 100, 2.5 + i / 100, "fail") for i in range(200)]
     assert sign([*requests(20), *rollouts, *failed]) is None
+
+
+@pytest.mark.parametrize(
+    ("stops_s", "is_busy"),
+    [([6 + i / 10 for i in range(8)], True), ([i / 10 for i in range(15)], False), (range(3, 20, 2), False)],
+    ids=["often", "during-the-start", "seldom"],
+)
+def test_a_cpu_quota_that_often_runs_out_is_a_sign_although_timers_are_punctual(stops_s, is_busy):
+    timers = [TimerSample(i / 20, 0.0, sum(stop_s <= i / 20 for stop_s in stops_s)) for i in range(400)]
+    of_system = CustomStandards().overload(SimpleNamespace(load_start_s=START_S), MachineSigns(timers, {}, 0))
+    assert (sign(timers=timers) is not None) == (of_system is not None) == is_busy

@@ -15,6 +15,7 @@ from ha.spec import Experiment, Scenario
 from ha.spec.load import load_topology
 from ha.system import NotReadyError
 from ha.world import World
+from ha.world.real.machine_load import Throttling
 
 
 @asynccontextmanager
@@ -36,3 +37,17 @@ async def test_a_cluster_that_does_not_come_up_on_a_busy_machine_names_that_afte
         await execute(KUBERNETES, scenario, open_world=never_ready, seed=1, recording=Recording(None))
     assert str(raised.value).startswith("not ready")
     assert (f"the machine is too busy ({busy})" in str(raised.value)) == (busy is not None)
+
+
+async def test_a_cluster_that_does_not_come_up_names_its_cpu_quota(monkeypatch, autojump_clock) -> None:
+    @asynccontextmanager
+    async def slow_world(**_):
+        await trio.sleep(1)
+        raise NotReadyError("not ready")
+        yield
+
+    experiment = Experiment(name="e", claim="c", topologies=["t"], duration_s=1.0, workloads=[], faults=[])
+    scenario = Scenario(name="s", topology=load_topology("single-node"), experiment=experiment)
+    monkeypatch.setattr(Throttling, "periods", lambda _: int(trio.current_time() * 10))
+    with pytest.raises(NotReadyError, match="CPU quota"):
+        await execute(KUBERNETES, scenario, open_world=slow_world, seed=1, recording=Recording(None))

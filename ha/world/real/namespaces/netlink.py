@@ -10,6 +10,8 @@ import time
 from collections.abc import Iterator
 from ipaddress import IPv4Network
 
+from ha.world.real import linux
+
 _HEADER = struct.Struct("IHHII")
 _ERROR, _DONE = 2, 3
 _REQUEST, _ACKNOWLEDGE, _REPLACE, _CREATE = 1, 4, 0x100, 0x400
@@ -35,7 +37,7 @@ LOOPBACK = 1
 class Netlink:
     """A connection to the network namespace in which it was made. Devices are named by index. Raises OSError."""
 
-    def __init__(self, protocol: int = socket.NETLINK_ROUTE) -> None:
+    def __init__(self, protocol: int = linux.NETLINK_ROUTE) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol)
 
     def close(self) -> None:
