@@ -133,14 +133,20 @@ def intercept(*calls: str, **with_bits: Mapping[int, int]) -> int:
 
 
 def probe() -> str | None:
-    """Return why this machine refuses `intercept`, or None. The filter ends with the thread that tries it."""
+    """Return why this machine refuses `intercept` or `respond`, or None. The filter ends with its thread."""
     with ThreadPoolExecutor(1) as thread:
         try:
-            os.close(thread.submit(intercept).result())
+            notifications = thread.submit(intercept).result()
         except OSError as error:
             if error.errno == errno.EBUSY:
                 return "another program has the only seccomp listener, as in WSL2 with networkingMode=mirrored"
             return error.strerror
+    try:
+        respond(notifications, call_id=0)  # the kernel rejects an unknown flag before it looks for the call
+    except OSError as error:
+        return f"a suspended system call cannot continue ({error.strerror}), which needs Linux 5.5"
+    finally:
+        os.close(notifications)
     return None
 
 

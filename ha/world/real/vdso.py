@@ -66,6 +66,10 @@ _JMP = 0xE9
 _MOVABLE = re.compile(rb"\xf3\x0f\x1e\xfa|\x41?[\x50-\x57]|\x48\x89\xe5")
 """Instructions that work at any address: endbr64, push, and ``mov rbp, rsp``."""
 _PROBE_S = 3600
+_NOT_PATCHED = "the vDSO of a process cannot be patched"
+BOOT_OPTION = "proc_mem.force_override=always"
+WRITE_REFUSED = f"{_NOT_PATCHED}, because this kernel was started without {BOOT_OPTION}"
+"""The result of `probe` on a kernel that lets only a debugger write to read-only pages."""
 
 
 def patch(pid: int) -> None:
@@ -97,7 +101,7 @@ def probe() -> str | None:
             patch(child.pid)
             shift(child.pid, _PROBE_S)
         except OSError as error:
-            return f"the vDSO of a process cannot be patched: {error.strerror}"
+            return WRITE_REFUSED if error.errno == errno.EIO else f"{_NOT_PATCHED}: {error.strerror}"
         finally:
             read_s = float(child.communicate()[0] or 0)
     return None if read_s > time.time() + _PROBE_S / 2 else "programs do not read the time through the vDSO"

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import errno
+import shlex
 from pathlib import Path
 
 import pytest
 
-from ha.world.real.namespaces.refusals import advise
+from ha.world.real.namespaces.refusals import advise, apparmor_command
 
 APPARMOR = "proc/sys/kernel/apparmor_restrict_unprivileged_userns"
 
@@ -31,3 +32,12 @@ def test_advice_names_the_obstacle(
     advice = advise(code, "veth", tmp_path)
     assert advised in advice
     assert not_advised not in advice
+
+
+def test_the_apparmor_profile_names_one_launcher_and_is_offered_only_where_it_helps(tmp_path: Path) -> None:
+    launcher = Path("/home/o'b */bin/ha")
+    assert apparmor_command(launcher, tmp_path) is None
+    (tmp_path / APPARMOR).parent.mkdir(parents=True)
+    (tmp_path / APPARMOR).write_text("1\n")
+    profile = shlex.split(apparmor_command(launcher, tmp_path))[2]
+    assert profile.endswith(r'"/home/o\x27b\x20\x2a/bin/ha" flags=(unconfined) { userns, }')
