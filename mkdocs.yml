@@ -56,6 +56,8 @@ nav:
       - Check a recorded history: systems/check-a-history.md
   - For all users:
       - Install: guides/install.md
+      - Platforms: guides/platforms.md
+      - Run in Docker: guides/docker.md
       - Upgrade: guides/upgrade.md
       - Find the cause of a failure: guides/read-a-report.md
       - Share, repeat and delete runs: guides/runs.md
@@ -68,7 +70,8 @@ nav:
       - Try another setting: guides/parameters.md
       - Compare topologies: guides/compare.md
       - Search for bugs: guides/fuzz.md
-      - Test from Python, a script or CI: guides/python.md
+      - Test from Python or a script: guides/python.md
+      - Run in CI: guides/ci.md
       - Checkers: guides/checkers.md
       - Limits that affect verdicts: guides/limits.md
       - Troubleshoot: guides/troubleshooting.md
