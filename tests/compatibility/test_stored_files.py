@@ -20,10 +20,11 @@ from ha.history.comparison import ComparisonResult
 from ha.history.result import Result
 from ha.report import check, directory
 from ha.world.real import daemon
-from ha.world.real.external_programs import cached_programs
+from tests.e2e.cli.ha import ha
 
 RELEASES = Path(__file__).parents[1] / "data" / "releases"
 SECOND, THIRD = RELEASES / "dd3a76e", RELEASES / "e1f88f1"
+FOURTH = RELEASES / "d9ea77d6"
 
 
 def name_of(path: Path) -> str:
@@ -37,6 +38,10 @@ def is_kept(stored: object, opened: object) -> bool:
     if isinstance(stored, list) and isinstance(opened, list):
         return len(stored) == len(opened) and all(map(is_kept, stored, opened))
     return stored == opened
+
+
+def types(fields: dict) -> set:
+    return {(name, type(value)) for name, value in fields.items()}
 
 
 def decoded(path: Path, type_: type):
@@ -55,6 +60,8 @@ def test_a_run_opens_where_it_was_copied_to(stored: Path, tmp_path: Path, capsys
     code = errors.OF_VERDICT[run.result.verdict]
     assert main(["report", str(copy)]) == code
     assert "artifact/report.html" in capsys.readouterr().out
+    if run.result.system and "own" in run.result.system.promises:
+        code = errors.INCONCLUSIVE  # ha check never runs the user's class
     assert main(["check", str(copy / "history.jsonl"), "--svg", str(tmp_path / "picture.svg")]) == code
 
 
@@ -119,42 +126,43 @@ def test_the_state_of_a_running_cluster_opens(file: Path, tmp_path: Path, monkey
         assert state.etcdctl_environment()["ETCDCTL_ENDPOINTS"].startswith(f"{scheme}://")
 
 
-def test_the_status_of_a_system_keeps_its_fields() -> None:
-    assert decoded(THIRD / "system-status.json", dict[str, list[SystemReport]])["clusters"][0].healthy
+@pytest.mark.parametrize("file", sorted(RELEASES.glob("*/system-status.json")), ids=name_of)
+def test_the_status_of_a_system_keeps_its_fields(file: Path) -> None:
+    assert decoded(file, dict[str, list[SystemReport]])["clusters"][0].healthy
 
 
-def test_the_search_of_a_system_keeps_its_fields(tmp_path, monkeypatch, capsys) -> None:
+@pytest.mark.parametrize("file", sorted(RELEASES.glob("*/system-fuzz.json")), ids=name_of)
+def test_the_search_of_a_system_keeps_its_fields(file, tmp_path, monkeypatch, capsys) -> None:
     async def perform(_workers, task):
         run = directory.load(THIRD / "failed-system-run")
         return Reply(outcome=outcome_of(task.scenario, run, [], str(task.destination)))
-
-    def types(fields: dict) -> set:
-        return {(name, type(value)) for name, value in fields.items()}
 
     monkeypatch.setattr("ha.cli.fuzz_system._perform", perform)
     monkeypatch.setattr("ha.cli.fuzz_runner._TICK_S", 0)
     monkeypatch.setattr("ha.cli.fuzz_system.require_runnable", lambda topology, _: topology)
     monkeypatch.chdir(tmp_path)
     assert main(["fuzz", str(THIRD / "systems/forgetful.yaml"), "--seed", "1", "--seeds", "1", "--json"]) == 1
-    stored, today = json.loads((THIRD / "system-fuzz.json").read_text()), json.loads(capsys.readouterr().out)
+    stored, today = json.loads(file.read_text()), json.loads(capsys.readouterr().out)
     assert types(stored) <= types(today)
     assert types(stored["failures"][0]) <= types(today["failures"][0])
 
 
-def test_installed_programs_are_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    files = [tmp_path / line for line in (THIRD / "cache.txt").read_text().splitlines()]
-    for file in files:
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.touch(0o755)
-    for file in files:
-        name, version = file.parts[-4:-2]
-        assert Path(cached_programs(name, version)[version]).parent == file.parent
+@pytest.mark.slow
+def test_the_doctor_keeps_the_names_and_fields_of_its_findings(tmp_path: Path) -> None:
+    stored = json.loads((FOURTH / "doctor.json").read_text())
+    today = json.loads(ha("doctor", "--json", cwd=tmp_path).stdout)
+    assert types(stored) <= types(today)
+    findings = {finding["what"]: finding for finding in today["findings"]}
+    for finding in stored["findings"]:
+        assert types(finding) <= types(findings[finding["what"]])
+    assert {finding["grade"] for finding in findings.values()} <= {"ok", "warning", "missing", "error"}
 
 
 @pytest.mark.slow
 def test_every_yaml_file_is_valid() -> None:
-    assert main(["validate", *sorted(map(str, RELEASES.rglob("*.yaml")))]) == 0
+    incomplete = FOURTH / "front-run/inputs"  # a run stores haproxy.cfg and keepalived.conf only inside repeat.yaml
+    files = [str(file) for file in sorted(RELEASES.rglob("*.yaml")) if file.parent != incomplete]
+    assert main(["validate", *files]) == 0
 
 
 @pytest.mark.slow

@@ -1,0 +1,4 @@
+#!/bin/sh
+set -eu
+. "$HERE/scripts/settings.sh"
+echo "keeping $KEEP backups"
