@@ -2,7 +2,7 @@
 
 from ha import moved
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 # The Python API. Every process of a cluster imports this package, so a name is imported when it is first used.
 # Type checkers read __init__.pyi.
