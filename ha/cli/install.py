@@ -6,8 +6,9 @@ import argparse
 import re
 from collections.abc import Sequence
 from contextlib import nullcontext
-from itertools import chain
 from os import environ  # noqa: TID251  (a mirror is a setting of the machine)
+from pathlib import Path
+from urllib.parse import urlsplit
 
 from rich.progress import BarColumn, Progress, SpinnerColumn, TaskProgressColumn, TextColumn
 
@@ -22,15 +23,12 @@ from ha.spec.parameters import Values, require_applied
 from ha.world.real.bundles import Bundle, needed_bundles
 from ha.world.real.installation import installer
 from ha.world.real.installation.conda import CHANNEL
-from ha.world.real.installation.source import InstallationError, UnavailableError
+from ha.world.real.installation.debian.mirror import DEBIAN_KEYS
+from ha.world.real.installation.source import UnavailableError
 
 
 def install(arguments: argparse.Namespace) -> int:
-    channel = arguments.channel or environ.get("HA_CONDA_CHANNEL") or CHANNEL
-    releases = arguments.releases or environ.get("HA_RELEASES") or None
-    if releases and releases != installer.NO_RELEASES and not re.fullmatch(r"https?://[^@\s]+", releases):
-        message = "--releases and HA_RELEASES take none, or a URL of HTTP or HTTPS without a password"
-        raise errors.CommandError(message, errors.BAD_INPUT)
+    mirrors = _mirrors(arguments)
     systems = catalogue() if arguments.set else ()  # etcd is both a program and a System, which has parameters
     files = [name for name, version in arguments.programs if name not in PROGRAMS or (name in systems and not version)]
     programs = [(name, version) for name, version in arguments.programs if version or name not in files]
@@ -40,24 +38,58 @@ def install(arguments: argparse.Namespace) -> int:
     if not (programs or bundles or arguments.json):
         print("Nothing to install: the files name no packages.")
     display = _Display()
-    work = chain(
-        installer.install(programs, channel, releases, display), installer.install_bundles(bundles, channel, display)
-    )
     installed: list[installer.Installed] = []
+    failures: list[installer.Failed] = []
     try:
         with display.bar if display.bar.console.is_terminal else nullcontext():
-            for program in work:
-                installed.append(program)  # noqa: PERF402  (reported even if a later one fails)
-    except InstallationError as error:
-        code = errors.BAD_INPUT if isinstance(error, UnavailableError) else errors.INCONCLUSIVE
-        raise errors.CommandError(str(error), code) from error
+            for outcome in installer.install(programs, bundles, mirrors, display):
+                if isinstance(outcome, installer.Failed):
+                    failures.append(outcome)
+                else:
+                    installed.append(outcome)
+    except UnavailableError as error:
+        raise errors.CommandError(str(error), errors.BAD_INPUT) from error
     finally:
         for program in [] if arguments.json else installed:
             state = f"installed from {program.source}" if program.source else "is already there"
-            print(f"{program.name} {program.version} {state}\n  {program.path}")
+            print(f"{program.name} {program.version} {state}\n  {program.path}", flush=True)
+    if failures:
+        is_final = all(isinstance(failure.error, UnavailableError) for failure in failures)
+        raise errors.CommandError(_describe(failures), errors.BAD_INPUT if is_final else errors.INCONCLUSIVE)
     if arguments.json:
         show_json({"programs": installed})
     return errors.OK
+
+
+def _mirrors(arguments: argparse.Namespace) -> installer.Mirrors:
+    releases = arguments.releases or environ.get("HA_RELEASES") or None
+    if releases and releases != installer.NO_RELEASES and not _is_url(releases):
+        message = "--releases and HA_RELEASES take none, or a URL of HTTP or HTTPS without a password"
+        raise errors.CommandError(message, errors.BAD_INPUT)
+    debian = environ.get("HA_DEBIAN_MIRROR", "").replace(",", " ").split()
+    if not all(map(_is_url, debian)):
+        message = "HA_DEBIAN_MIRROR takes URLs of HTTP or HTTPS without a password, such as https://HOST/debian"
+        raise errors.CommandError(message, errors.BAD_INPUT)
+    channel = arguments.channel or environ.get("HA_CONDA_CHANNEL") or CHANNEL
+    return installer.Mirrors(channel, releases, debian, Path(environ.get("HA_DEBIAN_KEYRING") or DEBIAN_KEYS))
+
+
+def _is_url(text: str) -> bool:
+    try:
+        return bool(re.fullmatch(r"https?://[^@\s]+", text) and urlsplit(text).hostname)
+    except ValueError:  # brackets without an IPv6 address
+        return False
+
+
+def _describe(failures: Sequence[installer.Failed]) -> str:
+    """List what is missing. A reason or a cure that all failures share appears once, at the end."""
+    reasons = [str(failure.error).splitlines() for failure in failures]
+    shared = [line for line in reasons[0] if all(line in reason for reason in reasons)]
+    lines = ["not installed:"]
+    for failure, reason in zip(failures, reasons, strict=True):
+        lines.append(f"  {failure.request}")
+        lines += [f"    {line}" for line in reason if line not in shared]
+    return "\n".join([*lines, *shared])
 
 
 def _bundles(files: Sequence[str], parameters: Values) -> list[Bundle]:

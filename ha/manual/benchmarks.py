@@ -38,7 +38,7 @@ METHODS = {
     "power-cut-cost": "As store-throughput, with ten keys. *Ours* is the real etcd too, ready for "
     "[power cuts](../systems/power-cuts.md).",
     "power-cuts": "[Power cuts](../systems/power-cuts.md#real-systems) has the settings of each system.",
-    "findings": "[Published findings](../systems/findings.md) has the command and the source of each.",
+    "findings": "[Published findings](../systems/findings.md) has the figures, the command and the source of each.",
     "checker": "The histories are generated in memory, so the times exclude reading a file. Histories with revisions "
     "are much faster to check than those with values alone. In the cases with *lists*, an operation is a transaction.",
     "report": "The figures are those of a new process that reads the run and writes `report.html`. "
@@ -96,7 +96,8 @@ def markdown() -> str:
         "[Stacked or external etcd?](../kubernetes/stacked-or-external.md)",
     ]
     for name, method in METHODS.items():
-        lines += ["", f"## {name}", "", *_section(name, method, "")]
+        section = [method] if name == "findings" else _section(name, method, "")
+        lines += ["", f"## {name}", "", *section]
     return "\n".join(lines) + "\n"
 
 
@@ -122,7 +123,7 @@ def _section(name: str, *method: str) -> Iterator[str]:
     if result.measure == "verdicts":
         (table,) = result.tables
         plain = [*table_rows(table.columns, (list(map(text.figure, row)) for row in table.rows)), ""]
-        yield from [*(findings(result) if name == "findings" and not method else plain), table.note, ""]
+        yield from [*(findings(result) if name == "findings" else plain), table.note, ""]
     else:
         yield from [*_table(result.rows), ""]
     if result.notes:

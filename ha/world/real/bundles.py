@@ -21,15 +21,20 @@ from ha.world.real.external_programs import cache_directory
 from ha.world.real.python_packages import CLIENT_LIBRARIES
 
 CONTENTS = "ha-packages.json"
+DEBIAN_LIBRARIES = ("usr/lib/*-linux-*", "lib/*-linux-*", "usr/lib")
 _SEARCHED: dict[str, dict[str, tuple[str, ...]]] = {
     CONDA: {"PATH": ("bin", "sbin")},
     DEBIAN: {
         # PostgreSQL, Java, RabbitMQ and Erlang are in usr/lib. Their wrappers in usr/bin expect a real installation.
         "PATH": ("usr/lib/*/*/bin", "usr/lib/*/bin", "usr/*bin", "*bin"),
-        "LD_LIBRARY_PATH": ("usr/lib/*-linux-*", "lib/*-linux-*", "usr/lib"),
+        "LD_LIBRARY_PATH": DEBIAN_LIBRARIES,
         "PYTHONPATH": ("usr/lib/python3/dist-packages",),
     },
     PYTHON: {"PATH": ("bin",), "PYTHONPATH": ("",)},
+}
+_SEARCHED_IF_SELF_CONTAINED = _SEARCHED[DEBIAN] | {
+    "LD_LIBRARY_PATH": (),
+    "PERL5LIB": ("usr/lib/*/perl-base", "usr/lib/*/perl*/5.*", "usr/share/perl/5.*", "usr/share/perl5"),
 }
 
 
@@ -38,6 +43,8 @@ class Contents(msgspec.Struct, frozen=True):
     """Of the packages that the list names."""
     owners: dict[str, str]
     """The name and version of the package of each program, by its path in the bundle."""
+    is_self_contained: bool = False
+    """Whether it has all its libraries and interpreters, and its executables know their place."""
 
 
 class Bundle(NamedTuple):
@@ -57,6 +64,11 @@ class Bundle(NamedTuple):
     def is_left_to_machine(self) -> bool:
         """Whether a run uses the machine's programs instead of this bundle."""
         return self.source == DEBIAN and not any(one.version for one in self.packages) and not self.directory.exists()
+
+    @property
+    def is_self_contained(self) -> bool:
+        contents = read_contents(self.directory)
+        return contents is not None and contents.is_self_contained
 
     def contents(self) -> Contents | None:
         """Return the contents, or None if a file is missing. The PATH could replace it with another version."""
@@ -99,9 +111,11 @@ def needed_bundles(system: SystemSpec) -> dict[Bundle, str]:
 def search_paths(packages: Packages) -> dict[str, list[str]]:
     """Return the directories of the installed packages, by the variable that lists them."""
     found: dict[str, list[str]] = {}
-    for bundle in bundles_of(packages):
+    # Debian's python3 must not hide the one for which the Python libraries were installed.
+    for bundle in sorted(bundles_of(packages), key=lambda bundle: bundle.is_self_contained):
         root = bundle.directory
-        for name, patterns in _SEARCHED[bundle.source].items():
+        searched = _SEARCHED_IF_SELF_CONTAINED if bundle.is_self_contained else _SEARCHED[bundle.source]
+        for name, patterns in searched.items():
             for path in (path for pattern in patterns for path in sorted(root.parent.glob(f"{root.name}/{pattern}"))):
                 found.setdefault(name, []).append(str(path))
     return found

@@ -26,6 +26,7 @@ from ha.spec.kubernetes.engines import PROGRAMS, REAL_ENGINES, Program, real_eng
 from ha.spec.kubernetes.haproxy import read_haproxy
 from ha.spec.problems import Problem, SpecError
 
+NOEXEC_CURE = "XDG_CACHE_HOME on a disk without noexec, for ha install and for your runs"
 _VERSION_S = 20.0
 _PACKAGED_ETCD = "3.5.1"
 """The version in the extra `etcd`. No channel of packages has it."""
@@ -89,6 +90,8 @@ def find_program(name: str, binary: str | None = None, version: str | None = Non
     rejected = []
     outdated: list[ExternalProgram] = []
     for path in [binary] if binary else _candidates(name, version):
+        if problem := noexec_problem(Path(path)):  # another version on the PATH must not stand in silently
+            raise ExternalProgramError(problem, NOEXEC_CURE)
         try:
             found = _inspect(name, path, version)
         except ExternalProgramError as error:
@@ -139,6 +142,13 @@ def cache_directory() -> Path:
     """Return the directory of `ha install`. It contains NAME/VERSION/bin."""
     base = Path(os.environ.get("XDG_CACHE_HOME", ""))
     return (base if base.is_absolute() else Path.home() / ".cache") / "ha" / "programs"
+
+
+def noexec_problem(path: Path) -> str | None:
+    """Return a message if a path lies in the cache, and its mount forbids programs."""
+    if path.is_relative_to(cache_directory()) and path.exists() and os.statvfs(path).f_flag & os.ST_NOEXEC:
+        return f"no program can run in the cache {cache_directory()}, because it is mounted noexec"
+    return None
 
 
 def cached_programs(name: str, version: str | None = None) -> dict[str, str]:

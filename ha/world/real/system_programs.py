@@ -14,7 +14,7 @@ from ha.spec.custom.templates import INHERITED, Scope, expand, expand_command, e
 from ha.spec.kubernetes.engines import PROGRAMS
 from ha.spec.problems import Problem, SpecError
 from ha.world.real.bundles import Bundle, bundles_of, needed_bundles, search_paths
-from ha.world.real.external_programs import installed_directories
+from ha.world.real.external_programs import NOEXEC_CURE, installed_directories, noexec_problem
 
 _SBIN = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 """Distributions install servers here, even if the PATH of unprivileged users does not include it."""
@@ -70,6 +70,9 @@ def _lacks_debian_files(system: SystemSpec) -> bool:
 
 def check_executables(system: SystemSpec, file: Path | str) -> None:
     """Raise SpecError if a command names a program that is missing. One in ``{data}`` may come from the set-up."""
+    for bundle, field in needed_bundles(system).items():
+        if message := noexec_problem(bundle.directory):  # the PATH would supply another version
+            raise SpecError([Problem(file=str(file), field=field, message=message, allowed=NOEXEC_CURE)])
     problems = {
         field: Problem(file=str(file), field=f"{field}[0]", message=missing[0], allowed=missing[1])
         for field, (program, *_), path in _commands(system)

@@ -131,6 +131,7 @@ def channel(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Channel
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         monkeypatch.setenv("HA_CONDA_CHANNEL", server.url)
         monkeypatch.setenv("HA_RELEASES", server.url)
+        monkeypatch.delenv("HA_DEBIAN_MIRROR", raising=False)
         monkeypatch.setenv("PATH", str(tmp_path))
         yield server
         server.is_open.set()
@@ -268,13 +269,15 @@ def test_a_release_that_is_changed_unlisted_or_incomplete_is_rejected(arm: Chann
         assert (main(["install", request]), contents(tmp_path)) == (3, [])
 
 
+@pytest.mark.parametrize(("module", "name"), [("rattler", "kubernetes"), ("pysequoia", "etcd-locks")])
 def test_without_the_extra_the_error_has_the_command_that_adds_it(
-    channel: Channel, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    channel: Channel, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], module: str, name: str
 ) -> None:
     project = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text())["project"]
-    [requirement] = project["optional-dependencies"]["install"]
-    monkeypatch.setitem(sys.modules, "rattler", None)
-    assert main(["install", "kubernetes"]) == 2
+    [requirement] = [item for item in project["optional-dependencies"]["install"] if module in item]
+    monkeypatch.setitem(sys.modules, module, None)
+    monkeypatch.setenv("HA_DEBIAN_MIRROR", channel.url)
+    assert main(["install", name]) == 2
     errors = capsys.readouterr().err
     assert sys.executable in errors
     assert errors.endswith(f" {requirement}\n")
@@ -304,6 +307,7 @@ def use_repository(packages: dict[str, tuple[str, str]], tmp_path: Path, monkeyp
         (root / directory).mkdir(parents=True)
     (root / "etc/apt/sources.list").write_text(f"deb [trusted=yes] copy:{repository} ./\n")
     (root / "apt.conf").write_text(f'Dir "{root}";\nDir::State::status "{os.devnull}";\n')
+    monkeypatch.delenv("HA_DEBIAN_MIRROR", raising=False)
     monkeypatch.setenv("APT_CONFIG", str(root / "apt.conf"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
 

@@ -87,6 +87,35 @@ def test_a_list_is_installed_whole_or_not_at_all(channel: Channel, tmp_path: Pat
     assert (main(["install", file]), contents(tmp_path)) == (3, [])
 
 
+@pytest.mark.parametrize(("helm", "code"), [("helm=9", 2), ("helm=4", 3)])
+def test_the_installation_goes_on_after_a_failure(
+    channel: Channel, tmp_path: Path, capsys: pytest.CaptureFixture[str], helm: str, code: int
+) -> None:
+    channel.add_helm("4.0.0").write_bytes(b"damaged")
+    channel.add("kubernetes-client", "1.34.0", {"kubectl": "Client Version: v1.34.0"})
+    channel.add("db", "2", {"db": "2"})
+    file = write_system(tmp_path, ["db"], packages={"conda-forge": ["db=1"]}, upgrade={"conda-forge": ["db=2"]})
+    assert (main(["install", helm, "kubectl", file]), contents(tmp_path)) == (code, ["conda-forge", "kubectl"])
+    assert {helm, "db=1"} <= set(capsys.readouterr().err.split())
+
+
+@pytest.mark.parametrize(("option", "command"), [("ro", "install"), ("noexec", "install"), ("noexec", "run")])
+def test_a_cache_on_an_unfit_mount_is_refused_with_the_cure(
+    channel: Channel, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, option: str, command: str
+) -> None:
+    require_namespaces()
+    channel.add("db", "1", {"db": "1"})
+    write_programs(tmp_path, {"db": "of the machine"})
+    file = write_system(tmp_path, ["db"], packages={"conda-forge": ["db=1"]})
+    assert main(["install", file]) == 0
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    script = f'mount --bind ha ha && mount -o remount,bind,{option} ha && cd channel && exec "$@"'
+    words = ["unshare", "--mount", "--map-root-user", "sh", "-c", script, "sh", *COMMAND, command, file]
+    done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == 2, done.stderr
+    assert "XDG_CACHE_HOME" in done.stderr
+
+
 def test_the_machine_stands_in_only_for_debian_packages_without_a_version(channel: Channel, tmp_path: Path) -> None:
     write_programs(tmp_path, {"db": "own"})
     assert output_of(write_system(tmp_path, ["db"], packages={"debian": ["db"]})) == "own"

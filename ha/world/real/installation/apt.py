@@ -1,7 +1,7 @@
 """Packages of the machine's distribution, unpacked without root.
 
 apt uses the machine's sources and checks their signatures. If the machine's lists of packages are missing or out of
-date, it downloads new ones to a temporary directory.
+date, it downloads new ones to a temporary directory. The C library is always the machine's.
 """
 
 from __future__ import annotations
@@ -17,14 +17,13 @@ from urllib.parse import unquote
 from ha.spec.custom.packages import Package
 from ha.spec.kubernetes.engines import Program
 from ha.world.real.bundles import Bundle, Contents
+from ha.world.real.installation.debian.archive import programs_among
+from ha.world.real.installation.debian.linking import C_LIBRARY
+from ha.world.real.installation.debian.suite import SUITES
 from ha.world.real.installation.relocation import relocate
 from ha.world.real.installation.source import InstallationError, Progress, UnavailableError, run_tool
 
 _ADDED = re.compile(r"^Inst (\S+) (?:\[\S+] )?\((?:\d+:)?(\S+)", re.MULTILINE)
-_C_LIBRARY = "libc6"
-"""Never downloaded, because it must match the machine's loader."""
-_LOADED = (".jar", ".so")
-SUITES = {"trixie": "Debian 13", "bookworm": "Debian 12"}
 _DEBIAN_KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 _ONE_SOURCE = (
     *(f"Dir::Etc::{name}={os.devnull}" for name in ("SourceParts", "PreferencesParts")),
@@ -54,13 +53,11 @@ class Apt:
     def unpack_bundle(self, bundle: Bundle, directory: Path) -> Contents:
         """Unpack packages, and the dependencies that the machine lacks."""
         self._download(str(bundle), lambda: self._with_dependencies(bundle))
-        owners = {}
+        owners: dict[str, str] = {}
         for archive in sorted(self._work.glob("*.deb")):
             name, version, _ = unquote(archive.name).split("_")
-            for file in self._run("dpkg-deb", "--vextract", str(archive), str(directory)).stdout.splitlines():
-                path = directory / file
-                if not path.is_symlink() and path.is_file() and (path.suffix in _LOADED or os.access(path, os.X_OK)):
-                    owners[str(Path(file))] = f"{name} {version.rpartition(':')[2]}"
+            files = self._run("dpkg-deb", "--vextract", str(archive), str(directory)).stdout.splitlines()
+            owners |= dict.fromkeys(programs_among(files, directory), f"{name} {version.rpartition(':')[2]}")
         relocate(directory, bundle.directory)
         return Contents({one.name: self._candidate(one) for one in bundle.packages}, owners)
 
@@ -93,7 +90,7 @@ class Apt:
     def _with_libraries(self, program: Program) -> list[str]:
         packages = [one for one in (program.system_package, program.tools_package) if one]
         if program.makers is None:  # the others are written in Go, and need only the C library
-            packages += [name for name in self._added(*packages) if name.startswith("lib") and name != _C_LIBRARY]
+            packages += [name for name in self._added(*packages) if name.startswith("lib") and name != C_LIBRARY]
         return packages
 
     def _with_dependencies(self, bundle: Bundle) -> list[str]:
@@ -106,7 +103,7 @@ class Apt:
             if not (found := versions[one.name]) or not one.allows(found):
                 raise UnavailableError(f"{self.title} has no {one}" + (f", only {found}" if found else ""))
         lacking = self._added(*versions)
-        if _C_LIBRARY in lacking:
+        if C_LIBRARY in lacking:
             raise UnavailableError(f"{bundle} of {self.title} needs a newer C library than this machine has")
         everything = self._added("-o", f"Dir::State::status={os.devnull}", *versions)
         return sorted({*lacking, *(name for name, version in everything.items() if version in versions.values())})

@@ -1,17 +1,16 @@
-"""Installs a program or a bundle of packages in the cache, completely or not at all.
+"""Chooses the version and the source of each program and bundle. A failure does not stop the others.
 
-A program is unpacked in a staging directory and run once. Then one rename puts it where lookups search. A lock admits
-one installer at a time, so each one can delete the staging directory of a predecessor that was killed.
+The machine's apt precedes the mirrors of Debian that the user names. It needs no setting, has the machine's proxy and
+passwords, and downloads only the dependencies that the machine lacks.
 """
 
 from __future__ import annotations
 
-import fcntl
 import re
 import shutil
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -21,7 +20,7 @@ import msgspec
 from ha.spec.custom.packages import CONDA, DEBIAN, PYTHON
 from ha.spec.kubernetes.engines import PROGRAMS, REAL_ENGINES, Program
 from ha.spec.problems import NOTES
-from ha.world.real.bundles import CONTENTS, Bundle, Contents
+from ha.world.real.bundles import Bundle, Contents
 from ha.world.real.external_programs import (
     ExternalProgram,
     ExternalProgramError,
@@ -32,14 +31,31 @@ from ha.world.real.external_programs import (
     version_numbers,
     version_warning,
 )
-from ha.world.real.installation.apt import SUITES, Apt, OtherDebian
+from ha.world.real.installation.apt import Apt, OtherDebian
+from ha.world.real.installation.cache import add_bundle, move_into_cache, staging
 from ha.world.real.installation.conda import Conda
+from ha.world.real.installation.debian.mirror import Mirror
+from ha.world.real.installation.debian.suite import SUITES, Suite
 from ha.world.real.installation.pip import unpack_libraries
 from ha.world.real.installation.releases import Releases
-from ha.world.real.installation.source import InstallationError, Progress, Source, UnavailableError
+from ha.world.real.installation.source import InstallationError, Progress, Source, UnavailableError, combine, warn_of
 
 NO_RELEASES = "none"
 _RELEASE = re.compile(r"[0-9]+(\.[0-9]+)*")
+_NAME_A_MIRROR = (
+    "For Debian's packages on any Linux, set HA_DEBIAN_MIRROR to a mirror's URL.\n"
+    "Mirrors: https://www.debian.org/mirror/list\n"
+    "Old releases: https://www.debian.org/distrib/archive"
+)
+
+
+class Mirrors(msgspec.Struct, frozen=True):
+    channel: str
+    """conda-forge, or a mirror of it."""
+    releases: str | None
+    """A mirror of the makers' releases, or `NO_RELEASES`."""
+    debian: Sequence[str]
+    debian_keyring: Path
 
 
 class Installed(msgspec.Struct, frozen=True):
@@ -50,91 +66,104 @@ class Installed(msgspec.Struct, frozen=True):
     """None: it was already there."""
 
 
+class Failed(msgspec.Struct, frozen=True):
+    request: str
+    error: InstallationError
+
+
 def install(
-    requests: Sequence[tuple[str, str | None]], channel: str, releases: str | None, progress: Progress
-) -> Iterator[Installed]:
-    """Install programs, given by name and version, unless the cache has them. Raises InstallationError.
+    programs: Sequence[tuple[str, str | None]], bundles: Sequence[Bundle], mirrors: Mirrors, progress: Progress
+) -> Iterator[Installed | Failed]:
+    """Install programs, given by name and version, and the packages of Systems, unless the cache has them.
 
-    Kubernetes brings the other real programs with it, unless the machine has them.
-    `releases`: a mirror of the makers' releases, or `NO_RELEASES`.
+    Raises UnavailableError if the cache is unusable.
     """
-    names = [name for name, _ in requests]
-    implied = [(name, None) for name in REAL_ENGINES if "kubernetes" in names and name not in names]
-    with _staging(progress) as work:
+    if not (programs or bundles):
+        return
+    with staging(progress) as work:
+        conda = Conda(mirrors.channel, work, progress)
         apt = Apt(work, progress)
-        newer = OtherDebian(apt, "trixie", work, progress)
-        tiers: list[Sequence[Source]] = [(Conda(channel, work, progress), apt), (newer,)]
-        if releases != NO_RELEASES:
-            tiers.append((Releases(releases, work, progress),))
-        for name, version in [*requests, *implied]:
-            try:
-                present = _find_present(name, version, anywhere=name not in names)
-                installed = present or _install_newest(name, version, tiers, work)
-            except InstallationError as error:
-                if name != "keepalived" or name in names:
-                    raise
-                NOTES.warning("only topologies with several load balancers need keepalived: %s", error)
-                continue
-            if warning := version_warning(name, installed.version):
-                NOTES.warning("%s", warning)
-            yield installed
+        apt_suites = [OtherDebian(apt, codename, work, progress) for codename in SUITES]
+        debian_mirrors = [Mirror(url, mirrors.debian_keyring, work, progress) for url in mirrors.debian]
+        suites = [Suite(codename, debian_mirrors, work, progress) for codename in SUITES if debian_mirrors]
 
+        tiers: list[Sequence[Source]] = [(conda, apt), apt_suites[:1], *((suite,) for suite in suites)]
+        if mirrors.releases != NO_RELEASES:
+            tiers.append((Releases(mirrors.releases, work, progress),))
+        yield from _install_programs(programs, tiers, work)
 
-def install_bundles(bundles: Sequence[Bundle], channel: str, progress: Progress) -> Iterator[Installed]:
-    """Install the packages of Systems, unless the cache has them. Raises InstallationError."""
-    with _staging(progress) as work:
-        apt = Apt(work, progress)
         sources: dict[str, Callable[[Bundle, Path], Contents]] = {
-            CONDA: Conda(channel, work, progress).unpack_bundle,
-            DEBIAN: partial(_unpack_debian, apt, [OtherDebian(apt, suite, work, progress) for suite in SUITES]),
+            CONDA: conda.unpack_bundle,
+            DEBIAN: partial(_unpack_debian, apt, apt_suites, suites),
             PYTHON: partial(unpack_libraries, progress=progress),
         }
-        for bundle in bundles:
-            contents, source = bundle.contents(), None
-            if contents is None:
-                if not re.fullmatch(r"[\w@%+=,./-]+", cache := str(cache_directory())):
-                    raise UnavailableError(
-                        f"packages cannot run in {cache!r}; set XDG_CACHE_HOME to a path without spaces or symbols"
-                    )
-                staged, source = Path(tempfile.mkdtemp(dir=work), "new"), bundle.source
-                contents = sources[source](bundle, staged)
-                (staged / CONTENTS).write_bytes(msgspec.json.encode(contents))
-                _move_into_cache(staged, bundle.directory)
-            for name, version in contents.versions.items():
-                yield Installed(name, version, str(bundle.directory), source)
+        yield from install_bundles(bundles, sources, work)
 
 
-def _unpack_debian(own: Apt, others: Sequence[Apt], bundle: Bundle, directory: Path) -> Contents:
-    """Take the first release that has all the versions."""
-    if shutil.which("apt-get") is None:
-        raise UnavailableError(f"installing {bundle} needs apt, which this machine lacks")
-    reasons = []
-    for source in (own, *others):
+def install_bundles(
+    bundles: Sequence[Bundle], sources: Mapping[str, Callable[[Bundle, Path], Contents]], work: Path
+) -> Iterator[Installed | Failed]:
+    for bundle in bundles:
+        cached = bundle.contents()
         try:
-            if source is own or own.debian_mirror():
-                return source.unpack_bundle(bundle, directory)
-        except UnavailableError as error:
-            reasons.append(str(error))
-    raise UnavailableError("\n".join(reasons))
+            contents = cached or add_bundle(bundle, sources[bundle.source], work)
+        except InstallationError as error:
+            yield Failed(str(bundle), error)
+            continue
+        for name, version in contents.versions.items():
+            yield Installed(name, version, str(bundle.directory), None if cached else bundle.source)
 
 
-@contextmanager
-def _staging(progress: Progress) -> Iterator[Path]:
-    """Lock the cache, and yield an empty directory on its file system."""
-    staging = cache_directory() / ".staging"
-    staging.parent.mkdir(parents=True, exist_ok=True)
-    with (staging.parent / ".lock").open("w") as lock:
+def _install_programs(
+    requests: Sequence[tuple[str, str | None]], tiers: Sequence[Sequence[Source]], work: Path
+) -> Iterator[Installed | Failed]:
+    """Kubernetes, once it is installed, brings the other real programs with it, unless the machine has them."""
+    names = [name for name, _ in requests]
+    implied = [(name, None) for name in REAL_ENGINES if name not in names]
+    has_kubernetes = False
+    for name, version in [*requests, *implied]:
+        if name not in names and not has_kubernetes:
+            return
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            progress.step("waiting for another ha install")
-            fcntl.flock(lock, fcntl.LOCK_EX)
-        shutil.rmtree(staging, ignore_errors=True)  # a child of a killed installer may still write there
-        staging.mkdir(exist_ok=True)
-        try:
-            yield Path(tempfile.mkdtemp(dir=staging))
-        finally:
-            shutil.rmtree(staging, ignore_errors=True)
+            present = _find_present(name, version, anywhere=name not in names)
+            installed = present or _install_newest(name, version, tiers, work)
+        except InstallationError as error:
+            if name == "keepalived" and name not in names:
+                NOTES.warning("only topologies with several load balancers need keepalived: %s", error)
+            else:
+                yield Failed(f"{name}={version}" if version else name, error)
+            continue
+        has_kubernetes |= name == "kubernetes"
+        if warning := version_warning(name, installed.version):
+            NOTES.warning("%s", warning)
+        yield installed
+
+
+def _unpack_debian(
+    apt: Apt, apt_suites: Sequence[Apt], suites: Sequence[Suite], bundle: Bundle, directory: Path
+) -> Contents:
+    """Take the first release that has all the versions, through apt or else from the user's mirrors."""
+    has_apt = shutil.which("apt-get") is not None
+    if not (has_apt or suites):
+        raise UnavailableError(f"this machine has no apt\n{_NAME_A_MIRROR}")
+    failures: list[InstallationError] = []
+    routes: list[Sequence[Apt | Suite]] = [[apt, *apt_suites], suites] if has_apt else [suites]
+    for sources in routes:
+        for source in sources:
+            try:
+                if source in apt_suites and apt.debian_mirror() is None:
+                    break
+                contents = source.unpack_bundle(bundle, directory)
+            except InstallationError as error:
+                failures.append(error)
+                if directory.exists():
+                    shutil.rmtree(directory)
+                if not isinstance(error, UnavailableError):
+                    break  # a failed download must not choose another release
+            else:
+                warn_of(failures)
+                return contents
+    raise combine(failures) if suites else combine(failures, _NAME_A_MIRROR)
 
 
 def _oldest(program: Program, wanted: str | None) -> tuple[int, ...]:
@@ -190,7 +219,9 @@ def _install_newest(name: str, wanted: str | None, tiers: Sequence[Sequence[Sour
             for failure in failures:
                 NOTES.warning("%s", failure)
             return installed
-    raise _explain(name, wanted, available, failures)
+    has_mirror = any(isinstance(source, Suite) for source in chain(*tiers))
+    failure = _explain(name, wanted, available, failures)
+    raise combine([failure], _NAME_A_MIRROR) if program.system_package and not has_mirror else failure
 
 
 def _install_version(name: str, wanted: str | None, version: str, source: Source, work: Path) -> Installed:
@@ -207,22 +238,15 @@ def _install_version(name: str, wanted: str | None, version: str, source: Source
         raise InstallationError(f"{program.title} {version} from {source.title} does not work here: {error}") from error
     if missing := _missing_tools(program, found):
         raise InstallationError(f"{program.title} {version} from {source.title} has no {' or '.join(missing)}")
-    _move_into_cache(staged, destination)
+    move_into_cache(staged, destination)
     return Installed(name, found.version, str(destination / executable), source.title)
-
-
-def _move_into_cache(staged: Path, destination: Path) -> None:
-    destination.parent.mkdir(exist_ok=True)
-    if destination.exists():  # damaged or incomplete, or it would have been found
-        destination.rename(staged.with_name("damaged"))
-    staged.rename(destination)
 
 
 def _explain(
     name: str, wanted: str | None, available: set[str], failures: list[InstallationError]
 ) -> InstallationError:
     program = PROGRAMS[name]
-    lines = [str(failure) for failure in failures]
+    lines = []
     if not failures:
         listed = ", ".join(sorted(available, key=version_numbers)) or "none"
         version = wanted or (program.recommended and f"{program.recommended} or newer")
@@ -231,5 +255,4 @@ def _explain(
         lines.append(f"Or put {', '.join(program.files + program.tools)} into one directory of the PATH.")
     elif program.system_package and (failures or not available):
         lines.append(f"Or install your system's package {program.system_package}.")
-    is_final = all(isinstance(failure, UnavailableError) for failure in failures)
-    return (UnavailableError if is_final else InstallationError)("\n".join(lines))
+    return combine(failures, *lines)

@@ -21,7 +21,7 @@ def unpack_libraries(bundle: Bundle, directory: Path, progress: Progress) -> Con
     # uv applies the constraints of a project around its working directory, and the cache may lie in one.
     done = run_tool([*installer_words(), "--quiet", "--target", str(directory.absolute()), *wanted], Path("/"))
     if done.returncode != 0:
-        raise InstallationError(f"cannot install {bundle}:\n{done.stderr.strip()[-1500:]}")
+        raise InstallationError(done.stderr.strip()[-1500:] or f"pip exited with {done.returncode}")
     (directory / "bin").mkdir(exist_ok=True)
     (directory / "bin/python3").symlink_to(Path(sys.executable).resolve())  # compiled modules fit no other version
     return library_contents([one.name.partition("[")[0] for one in bundle.packages], directory)

@@ -6,21 +6,15 @@ protects against a server that exchanges both, so a redirect may not leave it.
 
 from __future__ import annotations
 
-import errno
-import hashlib
 import platform
 import re
 import shutil
 import tarfile
-from collections.abc import Iterator
-from contextlib import contextmanager
-from http.client import HTTPException, HTTPResponse
 from pathlib import Path
-from urllib.error import HTTPError
-from urllib.request import urlopen
 
 from ha.spec.kubernetes.engines import Program
 from ha.world.real.external_programs import matches, version_numbers
+from ha.world.real.installation.downloads import open_url, read_url, save
 from ha.world.real.installation.source import InstallationError, Progress, UnavailableError
 
 _ROOTS = {"etcd": "https://github.com/etcd-io/etcd/releases/download", "kubernetes": "https://dl.k8s.io/release"}
@@ -28,8 +22,7 @@ _ETCD_INDEX = "https://api.github.com/repos/etcd-io/etcd/releases?per_page=100"
 _ETCD_SERIES = "3.5"
 """The default, because the published figures were measured with it."""
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "ppc64le": "ppc64le", "s390x": "s390x"}
-_SILENCE_S = 60
-_TEXT_BYTES_MAX = 16 << 20
+_ADVICE = "Check the network, or name a mirror with --releases URL."
 
 
 class Releases:
@@ -82,15 +75,11 @@ class Releases:
         published = re.search(line, _read_text(checksums_url), re.MULTILINE)
         if published is None:
             raise InstallationError(f"{checksums_url} has no SHA-256 of {path.name}")
-        sha256 = hashlib.sha256()
-        with _open(url) as response, path.open("wb") as file:
+        with open_url(url, _ADVICE) as response:
             self._progress.step(f"downloading {path.name}", response.length)
-            while data := response.read(1 << 20):
-                file.write(data)
-                sha256.update(data)
-                self._progress.advance(len(data))
-        if sha256.hexdigest() != published[1]:
-            raise InstallationError(f"{path.name} has the SHA-256 {sha256.hexdigest()}; the release has {published[1]}")
+            sha256 = save(response, path, self._progress)
+        if sha256 != published[1]:
+            raise InstallationError(f"{path.name} has the SHA-256 {sha256}; the release has {published[1]}")
 
 
 def _extract(archive: Path, names: tuple[str, ...], directory: Path) -> None:
@@ -107,24 +96,4 @@ def _extract(archive: Path, names: tuple[str, ...], directory: Path) -> None:
 
 
 def _read_text(url: str) -> str:
-    with _open(url) as response:
-        return response.read(_TEXT_BYTES_MAX).decode(errors="replace")
-
-
-@contextmanager
-def _open(url: str) -> Iterator[HTTPResponse]:
-    """Raises UnavailableError if the server has no such file, and otherwise InstallationError."""
-    try:
-        with urlopen(url, timeout=_SILENCE_S) as response:  # noqa: S310  (the command line admits only HTTP and HTTPS)
-            if url.startswith("https:") and not response.url.startswith("https:"):
-                raise InstallationError(f"{url} redirects to a server without HTTPS")
-            yield response
-    except HTTPError as error:
-        error.close()
-        failure = UnavailableError if error.code == 404 else InstallationError
-        raise failure(f"cannot download {url}: {error}") from error
-    except (OSError, HTTPException, ValueError) as error:
-        advice = "Check the network, or name a mirror with --releases URL."
-        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
-            advice = "Free some space, or set XDG_CACHE_HOME to another disk."
-        raise InstallationError(f"cannot download {url}: {error}\n{advice}") from error
+    return read_url(url, _ADVICE).decode(errors="replace")

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Protocol
 
 from ha.spec.kubernetes.engines import Program
+from ha.spec.problems import NOTES
 
 _TIMEOUT_S = 900
 
@@ -19,6 +20,21 @@ class InstallationError(Exception):
 
 class UnavailableError(InstallationError):
     """Trying again does not help: the version does not exist, or this machine lacks the means to install it."""
+
+
+def combine(failures: Sequence[InstallationError], *advice: str) -> InstallationError:
+    """Return one error for several attempts. A line that they share appears once, at its last place."""
+    lines = [line for failure in failures for line in str(failure).splitlines()]
+    distinct_lines = [line for i, line in enumerate(lines) if line not in lines[i + 1 :]]
+    is_final = all(isinstance(failure, UnavailableError) for failure in failures)
+    return (UnavailableError if is_final else InstallationError)("\n".join([*distinct_lines, *advice]))
+
+
+def warn_of(failures: Sequence[InstallationError]) -> None:
+    """Report failed downloads and checks, although a later attempt has succeeded."""
+    for failure in failures:
+        if not isinstance(failure, UnavailableError):
+            NOTES.warning("%s", failure)
 
 
 class Progress(Protocol):
