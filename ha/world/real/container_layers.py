@@ -17,6 +17,7 @@ import re
 from pathlib import Path
 
 from ha.world.real import linux
+from ha.world.real.mounts import is_read_only, mount_points
 from ha.world.real.namespaces import syscalls
 
 
@@ -69,7 +70,7 @@ def _can_store_changes(directory: Path) -> bool:
         if error.errno != errno.EINVAL:
             raise
         return False
-    return not os.statvfs(empty).f_flag & os.ST_RDONLY  # the kernel's fallback if it cannot use the work directory
+    return not is_read_only(empty)  # the kernel's fallback if it cannot use the work directory
 
 
 def _mount_overlay(lower: Path, upper: Path, work: Path, target: Path) -> None:
@@ -82,5 +83,4 @@ def _mount_overlay(lower: Path, upper: Path, work: Path, target: Path) -> None:
 
 
 def _contains_mount(directory: Path) -> bool:
-    prefix = re.sub(rb"[ \t\n\\]", lambda match: b"\\%03o" % ord(match[0]), bytes(directory)) + b"/"
-    return any(line.split()[4].startswith(prefix) for line in Path("/proc/self/mountinfo").read_bytes().splitlines())
+    return any(directory in point.path.parents for point in mount_points())

@@ -40,8 +40,8 @@ def fork() -> int:
 
 
 def _replace_epoll(io: Any) -> None:  # noqa: ANN401  (its class depends on the platform)
-    io._epoll = select.epoll()
-    io._epoll.register(io._force_wakeup.wakeup_sock, select.EPOLLIN)
+    io._epoll = type(io._epoll)()
+    io._epoll.register(io._force_wakeup.wakeup_sock, select.POLLIN)
     for descriptor, waiters in list(io._registered.items()):
         waiters.current_flags = 0
         io._update_registrations(descriptor)
