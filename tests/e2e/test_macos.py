@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -88,11 +89,11 @@ def test_the_search_finds_a_planted_bug() -> None:
     assert json.loads(done.stdout)["failures"][0]["verdict"] == "fail"
 
 
-def test_a_replay_stops_and_continues() -> None:
+def test_a_replay_tries_a_fault_and_continues() -> None:
     command = [*COMMAND, "replay", "short.yaml", "--seed=1", "--until=2s"]
-    done = subprocess.run(command, input="raft\ncontinue\n", capture_output=True, text=True, check=False)
+    done = subprocess.run(command, input="what-if kill etcd-1\ncontinue\n", capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "Passed" in done.stdout
+    assert len(re.findall(r"(Passed|Failed|Inconclusive):", done.stdout)) == 2, done.stdout
 
 
 def test_a_process_ends_with_its_parent() -> None:

@@ -96,9 +96,11 @@ def _probe_once(check: Callable[[], str | None]) -> str | None:
 
 def require_faults(topology: Topology, faults: Iterable[FaultName], path: Path | str, field: str = "") -> None:
     """Raise SpecError if this machine cannot apply one of the faults to the real programs of a topology."""
+    if not topology.rules.has_foreign_store():
+        return
     require_real_world(topology)
     names = list(faults)
-    if topology.rules.has_foreign_store() and (refusals := fault_refusals(names)):
+    if refusals := fault_refusals(names):
         raise SpecError(
             Problem(
                 file=str(path),

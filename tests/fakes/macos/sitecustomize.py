@@ -29,6 +29,8 @@ _LINUX_ONLY = {
     r"|TCP_(KEEPIDLE|USER_TIMEOUT|INFO|QUICKACK|CORK)",
 }
 _LINUX_ONLY_IN_C = r"prctl|unshare|setns|cap[gs]et|inotify_.*|fallocate.*|malloc_trim|renameat2|umount2|syscall"
+_DIFFERENT_IN_C = "pthread_setname_np"
+"""With the arguments of macOS, it would crash."""
 _ADD, _DELETE, _ONESHOT = 1, 2, 16
 _READ, _WRITE = -1, -2
 _find_in_c = ctypes.CDLL.__getitem__
@@ -74,7 +76,7 @@ def _hide_files(event, arguments):
 
 
 def _find_portable(library, name):
-    if re.fullmatch(_LINUX_ONLY_IN_C, name):
+    if re.fullmatch(_LINUX_ONLY_IN_C, name) or name == _DIFFERENT_IN_C:
         raise AttributeError(f"{name}: symbol not found")
     return _find_in_c(library, name)
 
