@@ -32,6 +32,7 @@ from ha.spec.faults import FAULT_KINDS, describe_moment
 from ha.spec.load import load, load_topology
 from ha.spec.problems import Problems
 from ha.spec.types import fields_of, is_duration
+from ha.spec.verdict_benchmark import Finding
 
 S = TypeVar("S", Topology, Experiment, Benchmark)
 
@@ -306,7 +307,10 @@ def _benchmark(spec: Benchmark) -> Iterator[str]:
             continue
         if isinstance(value, list) and value and isinstance(value[0], msgspec.Struct):
             tables.append(value)
-        elif value not in (None, [], ""):
+        elif isinstance(value, dict) and value:
+            yield f"- {name.replace('_', ' ')}:"
+            yield from (f"    - `{key}`: {item}" for key, item in value.items())
+        elif value not in (None, [], {}, ""):
             yield f"- {name.replace('_', ' ')}: {show(value)}"
     yield f"- file: {_file(spec)}"
     for rows in tables:
@@ -329,5 +333,15 @@ def _fields(spec: msgspec.Struct) -> Iterator[tuple[str, Any, Callable[[Any], st
 
 def _shown(value: Any) -> str:  # noqa: ANN401  (the value of any field)
     if isinstance(value, list):
-        return "; ".join(_workload(item) if isinstance(item, Workload) else str(item) for item in value)
+        return "; ".join(map(_shown, value))
+    if isinstance(value, msgspec.Struct):
+        return _shown_struct(value)
     return f"{value:g}" if isinstance(value, float) else str(value)
+
+
+def _shown_struct(spec: msgspec.Struct) -> str:
+    if isinstance(spec, Workload):
+        return _workload(spec)
+    if isinstance(spec, Finding):
+        return f"[{spec.summary}]({spec.source})"
+    return ", ".join(f"`{name}: {show(value)}`" for name, value, show in _fields(spec) if value is not None)

@@ -1,3 +1,4 @@
+import re
 from pathlib import Path
 
 import pytest
@@ -45,3 +46,7 @@ def test_readme_shows_the_recorded_comparison() -> None:
     rows = [line for line in readme.partition("\n## ")[0].splitlines() if line.startswith("|")]
     assert len(rows) > 5
     assert set(rows) <= set((DIRECTORY / "kubernetes" / "stacked-or-external.md").read_text().splitlines())
+
+
+def test_the_catalogue_prints_no_python_object() -> None:
+    assert re.findall(r"\b[A-Z]\w+\(\w+=|[{\[]'", CATALOGUE) == []
