@@ -19,7 +19,7 @@ from ha.report.terminal import plain_table
 from ha.spec import Benchmark, Experiment, Topology
 from ha.spec.catalogue import catalogue, kind_in
 from ha.spec.faults import FAULT_KINDS
-from ha.spec.files import Files
+from ha.spec.load import load
 from ha.spec.steps import STEP_KINDS
 
 _KINDS = {"topologies": "topology", "systems": "system", "experiments": "experiment", "benchmarks": "benchmark"}
@@ -69,8 +69,7 @@ def _show_overview() -> None:
 
 def _files(kind: str) -> list[Item]:
     paths = {name: path for name, path in catalogue().items() if kind_in(path) == kind}
-    files = Files()
-    return [Item(name, _description(files.load(path, {}).spec)) for name, path in sorted(paths.items())]
+    return [Item(name, _description(load(path))) for name, path in sorted(paths.items())]
 
 
 def _description(spec: object) -> str:
