@@ -25,8 +25,7 @@ def check(actions: Sequence[Action], *, total: int | None = None, allows_negativ
         problems.append(Problem(reason, [*reference, wrong[0]]))
     if wrong := [read for read in reads if None in read.value.values()]:
         problems.append(Problem(f"{len(wrong):,} of {len(reads):,} reads have an account without a balance", wrong[:1]))
-    wrong = [read for read in reads if min(filter(None, read.value.values()), default=0) < 0]
-    if wrong and not allows_negative:
+    if not allows_negative and (wrong := [read for read in reads if _has_negative_balance(read)]):
         problems.append(Problem(f"{len(wrong):,} of {len(reads):,} reads have a negative balance", wrong[:1]))
     transfers = successful(actions, "transfer")
     begun = min(map(START, transfers), default=inf)
@@ -40,6 +39,10 @@ def check(actions: Sequence[Action], *, total: int | None = None, allows_negativ
         return ModelResult(problems, "no read shows the total before a transfer; set --total-amount")
     note = f"The total of {expected} is that of the first read, which transfers may have changed. Set --total-amount."
     return ModelResult(problems, "", [note] if begun <= reads[0].deadline else [])
+
+
+def _has_negative_balance(read: Action) -> bool:
+    return min(filter(None, read.value.values()), default=0) < 0
 
 
 def _total(read: Action) -> int:

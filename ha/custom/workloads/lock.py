@@ -73,7 +73,10 @@ def _is_granted(call: Call) -> bool:
 
 
 def _jammed(history: Sequence[Call]) -> str:
-    """Return a reason if the system has stopped granting locks. No lock then has two holders, without any effort."""
+    """Return a reason if the system has stopped granting locks, even those that were never held.
+
+    Such a run is inconclusive: a system that refuses every request cannot violate mutual exclusion.
+    """
     last_s = max((call.start_s for call in history if _is_granted(call)), default=0.0)
     used = {call.arguments[0] for call in history if _is_granted(call) or call.outcome == "info"}
     denied = sum(call.start_s > last_s and call.arguments[0] not in used for call in succeeded(history, "acquire"))

@@ -59,7 +59,10 @@ def _has_independent_keys(entries: Sequence[Entry], requests: Sequence[Entry]) -
 
 
 def _is_keyless_read(request: Entry, response: Entry) -> bool:
-    """Whether a read that is not final lacks the successful response that would have named its key."""
+    """Whether a read can be dropped because its key is unknown.
+
+    Some histories name the key only in the response, so a read that did not succeed has none. Final reads are kept.
+    """
     is_final = FinalEntry in (type(request), type(response))
     return request[3] == "read" and request[5] in (None, MISSING) and response[2] != "ok" and not is_final
 
