@@ -85,7 +85,7 @@ class Injector:
         recovery: Recovery | None = None,
         topology: Topology | None = None,
     ) -> None:
-        self.not_recovered: str | None = None
+        self.not_recovered: NotReadyError | None = None
         """Why a quiet period has ended the schedule."""
         self._recovery = recovery
         self._moments = Moments(cluster.world, view, recovery, self._wait_quiet)
@@ -286,7 +286,8 @@ class Injector:
                 try:
                     await self._recovery.wait_recovered()
                 except NotReadyError as error:
-                    self.not_recovered = f"in the quiet period from {since_s:.1f} s, {error}"
+                    reason = f"in the quiet period from {since_s:.1f} s, {error.reason}"
+                    self.not_recovered = NotReadyError(reason, error.log)
                     self.end()
                     raise MissedError("the system did not recover before it") from error
                 entry.named |= await self._view.old_roles(entry.random)

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Mapping
 from ha.spec import Topology
 from ha.spec.kubernetes.engines import engine_of
 from ha.system import StartFailedError, Supervisor
-from ha.system.logs import log_end
+from ha.system.logs import log_excerpt
 from ha.world import ProcessExit
 
 _EXITS_MAX = 3
@@ -35,4 +35,4 @@ async def fail_on_exits(
             counts[node, end.name] += 1
             if counts[node, end.name] >= _EXITS_MAX:
                 reason = f"{end.name} on {node} exited {_EXITS_MAX} times; check {components[end.name]}"
-                raise StartFailedError(reason + log_end(supervisor.world, node, end.name))
+                raise StartFailedError(reason, log_excerpt(supervisor.world, node, end.name))

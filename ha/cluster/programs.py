@@ -31,7 +31,7 @@ from ha.spec.kubernetes.operator_rules import as_system
 from ha.spec.kubernetes.operators import Program
 from ha.system import NotReadyError, StartFailedError, poll_ready
 from ha.system.engine import Engine, Launch
-from ha.system.logs import log_end
+from ha.system.logs import log_excerpt
 from ha.world import Host, ProcessExit, World
 from ha.world.real.world import RealWorld
 
@@ -125,7 +125,7 @@ class ClusterWithPrograms(Cluster):
             if (node, end.name) in self._replicas:
                 status = describe_status(-end.signal if end.signal else end.code or 0)
                 reason = f"the program {end.name} on {node} ended with {status}"
-                raise StartFailedError(reason + log_end(self.world, node, end.name))
+                raise StartFailedError(reason, log_excerpt(self.world, node, end.name))
 
     async def _poll_programs(self, host: Host, timeout_s: float, on_wait: Callable[[str], None]) -> None:
         unready = dict.fromkeys(self._replicas, "")
@@ -138,7 +138,7 @@ class ClusterWithPrograms(Cluster):
         try:
             await poll_ready(probe, timeout_s, on_wait)
         except NotReadyError as error:
-            raise NotReadyError(f"{error}{log_end(self.world, *next(iter(unready)))}") from None
+            raise NotReadyError(error.reason, log_excerpt(self.world, *next(iter(unready)))) from None
 
     async def _probe(self, host: Host, node: str, name: str) -> str:
         """Return why a program is not ready, or an empty string."""

@@ -21,7 +21,7 @@ from ha.custom.probes import describe_status
 from ha.custom.shards import Groups
 from ha.spec.custom.system import SystemSpec
 from ha.system import Supervisor
-from ha.system.logs import log_end
+from ha.system.logs import log_excerpt
 from ha.world import BitFlip, DiskError, DiskFull, Disturbance, Evidence, HoldKind, ProcessExit, ProcessInfo, Signal
 from ha.world.real.disk_corruption import SET_UP_MARK
 from ha.world.real.logs import COPY
@@ -180,6 +180,6 @@ class SystemSupervisor(Supervisor):
         self.started.forget(node)
         self.leading.forget(node)
 
-    def log_end(self, node: str) -> str:
+    def log_excerpt(self, node: str) -> list[str]:
         process = self.nodes[node].process
-        return log_end(self.world, node, COPY.format(process), process)
+        return log_excerpt(self.world, node, COPY.format(process), process)

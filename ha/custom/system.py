@@ -154,7 +154,7 @@ class RunningSystem:
         for node in unready if self._was_ready else ():
             if len(exits := self._nodes.exits[node][earlier[node] :]) > 1:
                 reason = f"{node} cannot start again: {exits[-1]} ({len(exits)} attempts in {timeout_s:g} s)"
-                raise NotReadyError(reason + self._nodes.log_end(node))
+                raise NotReadyError(reason, self._nodes.log_excerpt(node))
         node = max(unready or view.voters, key=lambda node: bool(self._nodes.exits[node]))
         problems = [*self._startup.problems, *problems, *self._nodes.exits[node][-1:]]
         refusing = {self._system.node_roles[node] for node, reason in unready.items() if "refused" in reason}
@@ -162,7 +162,7 @@ class RunningSystem:
             problems.append("the program must listen on the probe's port at {address} or 0.0.0.0, not at 127.0.0.1")
         if not self._was_ready and not self._nodes.exits[node]:
             problems.append("if it is only slow to start, raise ready_within")
-        raise NotReadyError(f"not ready after {timeout_s:g} s: {'; '.join(problems)}{self._nodes.log_end(node)}")
+        raise NotReadyError(f"not ready after {timeout_s:g} s: {'; '.join(problems)}", self._nodes.log_excerpt(node))
 
     def _check_exits(self, unready: Collection[str]) -> None:
         """Raise if waiting for these nodes is pointless."""
@@ -177,7 +177,7 @@ class RunningSystem:
                 reason = f"{exits[-1]} ({len(exits)} attempts)"
             else:
                 continue
-            raise (NotReadyError if self._was_ready else StartFailedError)(reason + nodes.log_end(node))
+            raise (NotReadyError if self._was_ready else StartFailedError)(reason, nodes.log_excerpt(node))
 
 
 def _describe(unready: Mapping[str, str]) -> list[str]:

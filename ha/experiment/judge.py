@@ -391,11 +391,10 @@ def _recovered(run: RecordedRun, observed: Observed, down: Sequence[str]) -> Ite
         yield from repair.down_claims(experiment.expect.down, down, observed.off)
         return
     expectation = "the whole cluster is ready again after the last fault" if run.faults else "the cluster stays ready"
-    reason, *log = (observed.not_recovered or "").split("\n")
     yield Claim(
         checker="ready",
         expectation="the cluster is ready after the last step" if experiment.steps else expectation,
-        measured="ready" if observed.not_recovered is None else reason,
+        measured="ready" if observed.not_recovered is None else observed.not_recovered.replace("\n", " "),
         held=observed.not_recovered is None,
-        shown_by=[line.strip() for line in log],
+        shown_by=[line.strip() for line in observed.not_recovered_log],
     )

@@ -73,6 +73,8 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     """Why the healed core did not serve while other nodes were broken. None: it did, or the experiment has no core."""
     not_recovered: str | None = None
     """Why recovery timed out. None: it did not."""
+    not_recovered_log: list[str] = []
+    """The end of the log of a node that did not recover."""
     down: list[str] = []
     """What was down when recovery timed out."""
     off: list[str] = []
@@ -157,7 +159,7 @@ class _Run:
         self._experiment = scenario.experiment
         self._topology = scenario.topology
         self._has_failed_step = False
-        self._not_recovered: str | None = None
+        self._not_recovered: NotReadyError | None = None
         self._timeout_s = scenario.topology.timings.client_timeout
         self._recording = recording
         self._begin_faults = begin_faults
@@ -196,7 +198,8 @@ class _Run:
             load_start_s=start_s,
             load_end_s=end_s,
             core_failed=core_failed,
-            not_recovered=not_recovered,
+            not_recovered=not_recovered.reason if not_recovered else None,
+            not_recovered_log=list(not_recovered.log) if not_recovered else [],
             down=down,
             off=[node for node in self._supervisor.nodes if not self._supervisor.is_on(node)],
             overdue_exits=self._supervisor.overdue_exits,
@@ -286,8 +289,8 @@ class _Run:
         return not self._has_failed_step
 
     async def _inspect(
-        self, host: Host, load: LoadGenerator, not_recovered: str | None
-    ) -> tuple[str | None, list[str], list[Operation]]:
+        self, host: Host, load: LoadGenerator, not_recovered: NotReadyError | None
+    ) -> tuple[NotReadyError | None, list[str], list[Operation]]:
         """Return why the cluster has not recovered, what is down, and the final reads.
 
         After a repair, a cluster that serves is read even if it is not ready.
@@ -301,7 +304,7 @@ class _Run:
                     await running.inspect(host, self._recording.log, experiment, final_reads)
                 except NotReadyError as error:
                     down = await running.find_down(host) if isinstance(running, Diagnosable) else []
-                    return str(error), down, final_reads
+                    return error, down, final_reads
             elif isinstance(running, Diagnosable):
                 down = await running.find_down(host)
                 if CLUSTER not in down and (experiment.steps or experiment.expect.down):
@@ -310,7 +313,7 @@ class _Run:
                     await running.inspect_rest(host, self._recording.log, experiment, down)
         return not_recovered, down, final_reads
 
-    async def _recover(self, host: Host) -> str | None:
+    async def _recover(self, host: Host) -> NotReadyError | None:
         """Wait until the cluster is ready again. Returns what is missing if it is not."""
         backoff_s = self._supervisor.backoff_max_s  # of a component that was killed repeatedly
         timeout_s = _AFTER_FAILED_STEP_S if self._has_failed_step else self._running.ready_limit_s + backoff_s
@@ -320,11 +323,11 @@ class _Run:
                 return missing
         return await self._wait_ready(host, timeout_s)
 
-    async def _wait_ready(self, host: Host, timeout_s: float) -> str | None:
+    async def _wait_ready(self, host: Host, timeout_s: float) -> NotReadyError | None:
         try:
             await self._running.wait_ready(host, timeout_s=timeout_s)
         except NotReadyError as error:
-            return str(error)
+            return error
         return None
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 
 import trio
@@ -10,6 +10,7 @@ import trio
 from ha.concurrency import background
 from ha.history import ComponentExit, SitesMeasured
 from ha.spec.sites import site_of
+from ha.system.logs import indented
 from ha.system.protocols import EventLog, Running
 from ha.system.sites import place_nodes
 from ha.system.supervisor import Supervisor
@@ -22,7 +23,12 @@ _POLL_SHARE = 0.05
 
 
 class NotReadyError(Exception):
-    """The system was not ready in time. The message lists what was missing."""
+    """The system was not ready in time. `reason` lists what was missing, and `log` quotes a node's log."""
+
+    def __init__(self, reason: str = "", log: Sequence[str] = ()) -> None:
+        super().__init__(f"{reason}{indented(log)}")
+        self.reason = reason
+        self.log = log
 
 
 class StartFailedError(NotReadyError):

@@ -84,7 +84,7 @@ async def test_a_system_that_does_not_recover_ends_the_chain():
     chain.recovers = False
     faults = pause(), pause(follows="end", when="recovered"), pause(follows="end")
     assert await chain.run(*faults) == [(0, 0, 1, True), (1, 3, 3, False)]
-    assert "stuck" in chain.injector.not_recovered
+    assert "stuck" in chain.injector.not_recovered.reason
 
 
 async def test_a_quiet_period_names_the_nodes():

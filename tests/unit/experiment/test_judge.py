@@ -72,6 +72,7 @@ def judged(
     events: Sequence[Event] = EVENTS,
     samples: Sequence[Event] = SAMPLES,
     not_recovered: str | None = None,
+    log: Sequence[str] = (),
     faults: Sequence[Fault] = (FAULT,),
     timers: Sequence[TimerSample] = (),
     world: str = "real",
@@ -102,6 +103,7 @@ def judged(
         load_start_s=LOAD[0],
         load_end_s=LOAD[1],
         not_recovered=not_recovered,
+        not_recovered_log=list(log),
         final_reads=final_reads,
         arrivals={},
         lost_frames=lost_frames,
@@ -148,7 +150,8 @@ async def test_a_cluster_that_does_not_recover_fails_and_its_losses_are_unknown(
 
 
 async def test_the_log_of_a_node_that_is_not_ready_is_evidence_and_no_part_of_the_reason() -> None:
-    result = judged(final_reads=[], not_recovered="not ready\n    the log of db-1 ends with:\n      no space left")
+    result = judged(final_reads=[], not_recovered="not ready:\nrefused", log=["db-1 logged:", "  no space left"])
+    assert "ready: refused" in result.reason
     assert "no space left" not in result.reason
     assert [claim.shown_by[-1] for claim in result.claims if claim.held is False] == ["no space left"]
 
