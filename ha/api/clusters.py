@@ -29,6 +29,7 @@ from ha.history import FaultEvent, StepEvent
 from ha.report.terminal import step_details
 from ha.report.text import fault_progress
 from ha.spec.problems import SpecError
+from ha.spec.steps import MACHINE_LIMIT
 from ha.spec.vocabulary import (
     Behaviour,
     ControlPlaneEngine,
@@ -169,6 +170,7 @@ class Cluster:
         binary: str | os.PathLike[str] | None = None,
         run: str | None = None,
         restores: str | None = None,
+        writable: Sequence[str | os.PathLike[str]] = (),
         refused: str | None = None,
         timeout: str | float | None = None,
     ) -> StepEvent:
@@ -176,17 +178,21 @@ class Cluster:
 
         Raises BadInputError, and StepFailedError with the output if the step fails or times out.
         """
-        options = _as_options(locals(), without=("self", "name", "target"))
+        options = _as_options(locals(), without=("self", "name", "target", "writable"))
         __tracebackhide__ = True
-        given = options | {"step": name, "target": target, "start": False if no_start else None}
+        paths = list(map(str, [writable] if isinstance(writable, str | Path) else writable))
+        given = options | {"writable": paths, "step": name, "target": target, "start": False if no_start else None}
         try:
             parsed = build_step(given, self.state.shape)
         except SpecError as error:
             raise BadInputError(str(error)) from None
-        self._record("step", *to_words([name] if target is None else [name, target], options))
+        words = to_words([name] if target is None else [name, target], options)
+        self._record("step", *words, *(f"--writable={path}" for path in paths))
         event = self._call(partial(requests.perform, self.state, parsed))
         self.state = self._local.state() or self.state
         self.addresses = self.state.addresses
+        if MACHINE_LIMIT in event.evidence:
+            raise BadInputError(escape(str(event.error)))
         if not event.is_done:
             raise StepFailedError(escape(step_details(event).plain))
         return event

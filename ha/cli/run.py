@@ -74,7 +74,11 @@ def _on_this_machine(spec: Scenario, seed: int, arguments: argparse.Namespace) -
     """Return the scenario with the paths of its programs. If this machine cannot run it, ``--out`` gets the reason."""
     try:
         require_faults(spec.topology, [fault.fault for fault in spec.experiment.faults], arguments.file)
-        return msgspec.structs.replace(spec, topology=require_runnable(spec.topology, arguments.file, spec.experiment))
+        topology = require_runnable(spec.topology, arguments.file, spec.experiment)
+        from ha.experiment.command_limits import check_commands  # noqa: PLC0415  (it imports the real world)
+
+        check_commands(topology, {f"steps[{i}].": step for i, step in enumerate(spec.experiment.steps)}, arguments.file)
+        return msgspec.structs.replace(spec, topology=topology)
     except Exception as error:
         if arguments.out is not None:
             from ha.cli.run_once import write_aborted  # noqa: PLC0415  (slow to import)

@@ -21,6 +21,7 @@ from ha.history import StepBegin, StepEvent, StepOutcome
 from ha.report.repair import step_progress
 from ha.report.terminal import step_details
 from ha.spec import Step, Topology
+from ha.spec.steps import MACHINE_LIMIT
 from ha.system.state import SystemState
 
 _EXIT_CODES: dict[StepOutcome, int] = {
@@ -39,7 +40,7 @@ def step(arguments: argparse.Namespace) -> int:
         show_json(ended)
     else:
         show(step_details(ended), wrap=False)
-    return _EXIT_CODES[ended.outcome]
+    return errors.BAD_INPUT if MACHINE_LIMIT in ended.evidence else _EXIT_CODES[ended.outcome]
 
 
 def parse_step(arguments: argparse.Namespace, topology: Topology) -> Step:

@@ -33,6 +33,8 @@ from ha.system import NotReadyError, StartFailedError, poll_ready
 from ha.system.engine import Engine, Launch
 from ha.system.logs import log_excerpt
 from ha.world import Host, ProcessExit, World
+from ha.world.real.confinement.policy import allowed_paths, plan_confinement
+from ha.world.real.confinement.view import Confinement
 from ha.world.real.world import RealWorld
 
 _STEADY_S = 2.0
@@ -54,8 +56,15 @@ class _Programs(Engine[Plan]):
             planned = plan_node(self.scope(plan, program, node), intercepted=())
             config = msgspec.json.decode(planned.config, type=launcher.Config)
             env = {"KUBECONFIG": str(self._world.short_path(self.kubeconfig_path(plan))), **config.env}
-            launches.append(Launch(program.name, "program", msgspec.structs.replace(config, env=env)))
+            config = msgspec.structs.replace(config, env=env, confinement=self._confinement(program, node))
+            launches.append(Launch(program.name, "program", config))
         return launches
+
+    def _confinement(self, program: Program, node: str) -> Confinement:
+        copies = self._world.private_copies
+        allowed = allowed_paths(program.writable, program.here)
+        copy = copies.of_program(program.name, node)
+        return plan_confinement([program.here, self._world.directory], allowed, [copy], copies.directory)
 
     def scope(self, plan: Plan, program: Program, node: str) -> Scope:
         data = self._world.short_path(self._world.disk_path(node, program.name) / launcher.DATA)

@@ -56,6 +56,8 @@ class Shell:
         self.machines: dict[str, _Node] = {}
         self.new_machine: Callable[[str, Path], _Node] | None = None
         """Takes a node and its disks. None: the nodes are not in namespaces."""
+        self.find_private: Callable[[Path, str | None], Path | None] = lambda _path, _node: None
+        """See `ha.world.real.confinement.copies.PrivateCopies.find`."""
 
     def prepare(self, node: str, disks: Path, private: Path, /) -> Mapping[str, str]:
         plan = self._cluster.plan
@@ -105,13 +107,16 @@ class Shell:
         return env
 
     def find_file(self, path: Path, nodes: Sequence[str]) -> Path:
-        """Return where a file is stored that commands see at `path`: on one of the nodes that is on, or on the host."""
+        """Return where the file is that commands see at `path`: on a node that is on, in a copy, or on the host."""
         for node in filter(self._cluster.is_on, nodes):
             with suppress(ValueError):  # it is no path of the node
                 file = self.machines[node].files.locate(str(path)) if node in self.machines else None
                 if file and file.is_file() and file.stat().st_size:  # a file of the host is mounted on an empty one
                     return file
-        return path
+        changed = [
+            file for node in (*filter(self._cluster.is_on, nodes), None) if (file := self.find_private(path, node))
+        ]
+        return next(filter(Path.is_file, changed), changed[0]) if changed else path
 
     def expect_restore(self, call: StepCall, file: Path, earlier: object) -> Restore:
         if isinstance(earlier, Restore) and earlier.extend(call, file):

@@ -24,6 +24,8 @@ def deploy(world: World, topology: Topology, name: str, experiments: Sequence[Ex
         from ha.world.real.etcd_restore import restore  # noqa: PLC0415  (a simulation does not need the real world)
 
         cluster.restore_tool = partial(restore, world, topology.etcd.binary)
+    if copies := getattr(world, "private_copies", None):  # only the real world runs commands
+        cluster.shell.find_private = copies.find
     if topology.network == "namespaces":
         from ha.cluster.kubeadm.node import KubeadmNode  # noqa: PLC0415  (it imports the real world)
 

@@ -59,6 +59,8 @@ def build_step(options: Mapping[str, object], topology: Topology) -> Step:
     if options.get("snapshot") is not None:
         field = "name" if fields["step"] == "save-snapshot" else "snapshot"
         fields[field] = _value("step", Step, "snapshot", options["snapshot"], field)
+    if options.get("writable"):
+        fields["writable"] = _value("step", Step, "writable", options["writable"])
     if fields["step"] in ("run", "restore-snapshot"):
         fields["here"] = str(Path.cwd())
     if "/" in fields.get("binary", ""):
@@ -67,6 +69,10 @@ def build_step(options: Mapping[str, object], topology: Topology) -> Step:
     problems = Problems("step")
     step_rules.manual_step(topology, step, problems.report)
     problems.raise_any()
+    if step.run is not None:
+        from ha.experiment.command_limits import check_commands  # noqa: PLC0415  (it imports the real world)
+
+        check_commands(topology, {"": step}, "step")
     return step
 
 

@@ -42,7 +42,7 @@ async def perform(
     """Run a step, and return its end. The end of the stream interrupts it. Raises CommandError."""
     response, has_begun = b"", False
     try:
-        async with await send(state, b"step " + msgspec.json.encode(planned)) as stream:
+        async with await send(state, b"step " + _encode_step(planned)) as stream:
             async for data in stream:
                 *lines, response = (response + data).split(b"\n")
                 for event in map(_EVENTS.decode, lines):
@@ -55,6 +55,11 @@ async def perform(
     if has_begun:
         raise CommandError(f"cluster {state.name} stopped during {planned.step}", errors.INCONCLUSIVE)
     raise not_accepted(f"the step {planned.step}")
+
+
+def _encode_step(step: Step) -> bytes:
+    """See `encode_fault`."""
+    return msgspec.json.encode({name: value for name, value in msgspec.to_builtins(step).items() if value is not None})
 
 
 def encode_fault(fault: Fault) -> bytes:

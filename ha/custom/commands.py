@@ -18,6 +18,7 @@ from ha.experiment.services import Services
 from ha.spec import Step, SystemSpec, Topology
 from ha.spec.custom.templates import expand
 from ha.system import EventLog, Running, StepCall, StepFailedError
+from ha.system.protocols import MachineLimitError
 from ha.system.supervisor import UserCommand
 from ha.world import Evidence, NotAttestedError
 
@@ -37,6 +38,8 @@ def user_commands(running: Running, supervisor: SystemSupervisor, system: System
             call = StepCall(host, EventLog(lambda _: None, trio.current_time), step, [node], write=output.write)
             try:
                 await run_command(running, topology, call, lambda _: control, (), process=_PROCESS)
+            except MachineLimitError as error:
+                raise NotAttestedError(str(error)) from error
             except StepFailedError as error:
                 raise NotAttestedError(f"{error}: {_end(output)}".removesuffix(": ")) from error
         return {"exit_code": 0, "output": _end(output)}

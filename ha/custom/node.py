@@ -23,12 +23,16 @@ from ha.http import serve as serve_http
 from ha.spec.custom.system import PROBE_COMMAND_TIMEOUT_S
 from ha.spec.custom.templates import PRE_START
 from ha.world import Host
+from ha.world.real.confinement.view import Confinement, enter_view
 from ha.world.real.disk import RealDisk
 from ha.world.real.disk_corruption import SET_UP_MARK
 from ha.world.real.folders import remove_tree
 from ha.world.real.host import RealHost
+from ha.world.real.host_files import find_files
 from ha.world.real.listener import Listener
+from ha.world.real.mounts import describe_noexec
 from ha.world.real.namespaces.identity import SHARED_MEMORY, become_ordinary_user, use_private_tmp
+from ha.world.real.namespaces.syscalls import enter_mount_namespace
 from ha.world.real.process_tree import ProcessTree, exit_like, open_process_tree
 from ha.world.real.sync_interception import DiskCalls, add_calls
 
@@ -56,6 +60,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     intercepted: tuple[str, ...]
     pre_start: list[str] | None
     is_private: bool
+    confinement: Confinement | None = None
+    """For a program on Kubernetes."""
 
 
 class CommandResult(msgspec.Struct, frozen=True):
@@ -70,6 +76,9 @@ async def serve(host: Host, config: Config, *, task_status: trio.TaskStatus[None
     """Run the program until it exits. Cancellation sends it the stop signal, and waits for it."""
     data = Path(config.disk, DATA)
     needs_machine_shm = any(Path(path).is_relative_to(SHARED_MEMORY) for path in (config.disk, config.here))
+    if config.confinement is not None:
+        enter_mount_namespace()
+        enter_view(config.confinement, dict.fromkeys(map(Path, find_files())))
     if config.is_private:
         Path(config.disk, HOME).mkdir(parents=True, exist_ok=True)  # noqa: ASYNC240  (no other task runs yet)
         named = [path for value in config.env.values() for path in value.split(":")]
@@ -149,7 +158,8 @@ async def _run_program(host: Host, config: Config, tree: ProcessTree, stopping: 
             program = tree.start([word.replace(PRE_START, output) for word in config.command])
             return await tree.wait_daemon(program)
     except OSError as error:
-        host.log(f"cannot start: {error}")
+        reason = describe_noexec(Path(config.disk, DATA, error.filename or ""))
+        host.log(f"cannot start: {reason or error}")
         return _CANNOT_EXECUTE
     return 0 if program is None else await tree.stop(program, config.stop_signal)
 

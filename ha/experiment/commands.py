@@ -14,12 +14,12 @@ import os  # noqa: TID251  (commands run only in the real world)
 import re
 import shutil
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from itertools import product
 from pathlib import Path
 from shlex import quote
-from tempfile import TemporaryDirectory, gettempdir
+from tempfile import TemporaryDirectory, gettempdir, mkdtemp
 
 import msgspec
 import trio
@@ -27,13 +27,20 @@ from msgspec.structs import replace
 
 from ha.concurrency import background
 from ha.experiment import command_process
+from ha.experiment.command_limits import explain_noexec, explain_refused_write, is_confined, place_for_scripts
 from ha.experiment.failures import innermost
 from ha.experiment.node_tools import NodeTools, Reply, UnsupportedError
+from ha.experiment.output import Output
 from ha.spec import Step, Topology
 from ha.spec.machines import machines
+from ha.spec.steps import NOT_CONFINED, PRIVATE_COPY
 from ha.system import Running, StepCall, StepFailedError
-from ha.system.protocols import Control, Machine, MachineShell, Restore, RestoringShell
+from ha.system.protocols import Control, Machine, MachineLimitError, MachineShell, Restore, RestoringShell
 from ha.world import Evidence, NotAttestedError, ProcessExit
+from ha.world.real.confinement.copies import changes_since, read_changes
+from ha.world.real.confinement.policy import allowed_paths, plan_confinement
+from ha.world.real.confinement.view import Confinement
+from ha.world.real.folders import remove_tree
 from ha.world.real.host_files import (
     MANAGERS,
     OWN_PLACES,
@@ -43,6 +50,7 @@ from ha.world.real.host_files import (
     names_node_files,
     scratch_places,
 )
+from ha.world.real.mounts import is_below
 from ha.world.real.sandbox import Sandbox, find_endangered
 from ha.world.real.system_programs import base_environment
 from ha.world.real.world import RealWorld
@@ -85,7 +93,8 @@ while :; do
   esac
 done
 """
-_TEMPORARY = ("/tmp", "/var/tmp")  # noqa: S108  (they stay writable)
+_TEMPORARY = ("/tmp", "/var/tmp")  # noqa: S108  (they stay writable in a System)
+_KUBEADM_PLACES = ("/etc", "/var/lib")
 
 
 def shared_directory(world: RealWorld) -> Path:
@@ -115,22 +124,27 @@ async def run_command(
     *,
     process: str = _PROCESS,
 ) -> Evidence:
-    """Run the command of a step on each of its nodes, until one fails. Raises StepFailedError.
+    """Run the command of a step on each of its nodes, until one fails. Raises StepFailedError and MachineLimitError.
 
     `control` takes a node. `steps`: those of its procedure. `process`: a name that is free on these nodes.
     """
     has_own_scratch = any(names_node_files(step.run or "", step.here or ".") for step in (call.step, *steps))
     world = real_world(running)
     shared_directory(world).mkdir(parents=True, exist_ok=True)
-    places = (str(shared_directory(world).parent), gettempdir(), *_TEMPORARY)
-    place = next(one for one in places if os.pathsep not in one)  # a colon would split $PATH and $KUBECONFIG
+    place = place_for_scripts(shared_directory(world).parent)
     evidence: dict[str, object] = {}
+    diverted: dict[str, list[str]] = {}
     for node in call.nodes:
         if len(call.nodes) > 1:
             call.write(f"[{node}]\n".encode())
         with TemporaryDirectory(dir=place) as private:
             command = _Command(running, world, call, node, Path(private), control(node))
-            evidence[node] = await command.run(topology, process, has_own_scratch=has_own_scratch)
+            try:
+                evidence[node] = await command.run(topology, process, has_own_scratch=has_own_scratch)
+            finally:
+                for kind, paths in command.diverted.items():
+                    diverted[kind] = sorted({*diverted.get(kind, ()), *paths})
+                    call.remark({PRIVATE_COPY: diverted})
     return evidence
 
 
@@ -145,6 +159,10 @@ class _Command:
         self._services: dict[str, object] = {}
         self._service_problem = ""
         self._lock = trio.Lock()
+        self._output = Output()
+        self._allowed = allowed_paths(call.step.writable, call.step.here)
+        self.diverted: dict[str, list[str]] = {}
+        """The paths that the command has changed in the private copy, by the kind of change."""
 
     @property
     def _machine(self) -> Machine | None:
@@ -154,11 +172,51 @@ class _Command:
     async def run(self, topology: Topology, process: str, *, has_own_scratch: bool) -> Evidence:
         config = self._prepare(topology)
         self._call.waiting(f"the command on {self._node} was still running")
+        places = self._places(config.env, has_own_scratch=has_own_scratch)
+        if is_confined(topology):
+            async with self._confined(config, places) as confinement:
+                config = replace(config, sandbox=replace(config.sandbox, confinement=confinement))
+                end = await self._attend(process, config, places)
+        else:
+            end = await self._attend(process, config, places)
+        self._check_end(config, end)
+        return {"exit_code": 0, **self._services}
+
+    def _places(self, env: Mapping[str, str], *, has_own_scratch: bool) -> list[str]:
+        """Return the directories in which new entries belong to the node."""
+        if self._machine is None:
+            return []
+        return [*OWN_PLACES, *(scratch_places(env) if has_own_scratch else ())]
+
+    @asynccontextmanager
+    async def _confined(self, config: command_process.Config, places: list[str]) -> AsyncIterator[Confinement]:
+        """Yield what the command may change, and then note what else it has changed."""
+        copies = self._world.private_copies
+        if os.path.realpath(config.sandbox.home) in places:  # noqa: ASYNC240  (it does not block for long)
+            copies.separate(self._node, self._world.disk_path(self._node, "files"))
+        seen = copies.seen_by(self._node)
+        before = await trio.to_thread.run_sync(read_changes, seen[0])
+        scratch = Path(mkdtemp(dir=copies.directory))
+        try:
+            confinement = plan_confinement(self._needed(config.env), self._allowed, seen, scratch)
+            yield replace(confinement, has_own_network=config.has_own_network)
+        finally:
+            if limitation := _read_report(config.limitation):
+                self._call.remark({NOT_CONFINED: limitation})
+            with trio.CancelScope(shield=True):
+                self.diverted = await trio.to_thread.run_sync(changes_since, before, seen[0])
+                await trio.to_thread.run_sync(remove_tree, scratch)
+
+    async def _attend(self, process: str, config: command_process.Config, places: list[str]) -> ProcessExit:
+        """Run the command, and serve it until it ends."""
         with ExitStack() as stack:
             if self._machine is not None:
-                scratch = scratch_places(config.env) if has_own_scratch else ()
-                places = stack.enter_context(self._machine.opened([*OWN_PLACES, *scratch]))
-                sandbox = replace(config.sandbox, places={place: str(path) for place, path in places.items()})
+                covers = {
+                    place: str(stored)
+                    for place, stored in stack.enter_context(self._machine.opened(places)).items()
+                    if place in _KUBEADM_PLACES or not is_below(Path(place), self._allowed)
+                }
+                sandbox = replace(config.sandbox, places=covers)
                 config = replace(config, sandbox=sandbox)
                 stack.callback(sandbox.clean_up)
             output, requests = (stack.enter_context(_pipe(self._private / name)) for name in ("output", "requests"))
@@ -169,19 +227,41 @@ class _Command:
                 await self._lock.acquire()  # no change is left half applied
             if problem := await self._apply():
                 raise StepFailedError(f"the command on {self._node} {problem}")
-        if problems := (self._private / "problems").read_text(encoding="utf-8", errors="replace").splitlines():
-            raise StepFailedError(f"the command on {self._node} {'; '.join(dict.fromkeys(problems))}")
-        if end.code != 0:
-            how = f"signal {end.signal}" if end.code is None else f"exit code {end.code}"
-            cause = self._service_problem and f"{self._service_problem}; "
-            raise StepFailedError(f"{cause}the command on {self._node} ended with {how}")
-        return {"exit_code": 0, **self._services}
+        return end
+
+    def _check_end(self, config: command_process.Config, end: ProcessExit) -> None:
+        command = f"the command on {self._node}"
+        if refusal := _read_report(config.refusal):
+            raise MachineLimitError(f"{command} {refusal}")
+        if problems := _read_report(config.problems):
+            raise StepFailedError(f"{command} {problems}")
+        if end.code == 0:
+            return
+        if limit := self._machine_limit(config, end):
+            raise MachineLimitError(f"{command} stopped: {limit}")
+        how = f"signal {end.signal}" if end.code is None else f"exit code {end.code}"
+        cause = self._service_problem and f"{self._service_problem}; "
+        raise StepFailedError(f"{cause}{command} ended with {how}")
+
+    def _machine_limit(self, config: command_process.Config, end: ProcessExit) -> str | None:
+        """Return how this machine has caused the failure of the command, if it has."""
+        output = self._output.without_secrets
+        directories = [config.env[name] for name in ("SHARED", "HERE", "DATA") if name in config.env]
+        if reason := explain_noexec(output, end.code, directories):
+            return reason
+        if self._call.step.refused is not None:
+            return None
+        return explain_refused_write(output, config.sandbox, _read_report(config.limitation))
+
+    def _needed(self, env: Mapping[str, str]) -> list[str]:
+        return [env["HERE"], str(self._world.directory), str(self._private)]
 
     def _prepare(self, topology: Topology) -> command_process.Config:
         private, step, shared = self._private, self._call.step, str(shared_directory(self._world))
         programs = private / "bin"
         programs.mkdir()
-        (private / "problems").touch()
+        for report in ("problems", "limitation", "refusal"):
+            (private / report).touch()
         has_own_network = topology.network == "namespaces"
         (private / "command").write_text(f"{step.run}\n", encoding="utf-8")
         env = base_environment()
@@ -196,18 +276,22 @@ class _Command:
             directory=shared,
             output=str(private / "output"),
             problems=str(private / "problems"),
+            limitation=str(private / "limitation"),
+            refusal=str(private / "refusal"),
             sandbox=self._sandbox(env, has_own_network=has_own_network),
             has_own_network=has_own_network,
             is_ordinary_user=getattr(self._running.shell, "is_ordinary_user", False),
         )
 
     def _sandbox(self, env: Mapping[str, str], *, has_own_network: bool) -> Sandbox:
-        """Write the programs that replace those of the host. Raises ValueError if a needed directory is hidden."""
+        """Write the programs that replace those of the host. Raises MachineLimitError if a needed path is hidden."""
         private, hidden = self._private, find_files()
-        needed = [env["HERE"], str(shared_directory(self._world).parents[2]), str(private)]
+        needed = [*self._needed(env), *map(str, self._allowed)]
         for directory, path in product(needed, hidden):
             if Path(directory).resolve().is_relative_to(path):
-                raise ValueError(f"{directory} is in {path}, which is hidden from commands: use another directory")
+                raise MachineLimitError(
+                    f"{directory} is in {path}, which is hidden from commands: use another directory"
+                )
         scripts = {"service": _TOOL, "sudo": _SUDO, **({"systemctl": _TOOL} if has_own_network else {})}
         blocked = MANAGERS if has_own_network else MANAGERS + PROCESS_FINDERS
         names = {path: Path(path).name for path in find_programs([*scripts, *blocked])}
@@ -250,6 +334,7 @@ class _Command:
 
     def _copy_chunk(self, output: int) -> None:
         self._call.write(chunk := _read_now(output))
+        self._output.write(chunk)
         self._world.logs.append(self._node, _PROCESS, chunk)
 
     async def _serve(self, requests: int) -> None:
@@ -306,6 +391,11 @@ class _Command:
         problem = problem and f"made a change that ha cannot apply: {problem}"
         self._call.waiting(f"the command on {self._node} {problem or 'was still running'}")
         return problem
+
+
+def _read_report(path: str) -> str:
+    """Return the different lines that the process of a command has written to a file."""
+    return "; ".join(dict.fromkeys(Path(path).read_text(encoding="utf-8", errors="replace").splitlines()))
 
 
 async def _wait_exit(exits: AsyncIterator[tuple[str, ProcessExit]], pid: int) -> ProcessExit:

@@ -9,6 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ha.experiment import worlds
+from ha.experiment.diverted_writes import confinement_notes
 from ha.experiment.judge import judge
 from ha.experiment.recording import Listener, Recording
 from ha.experiment.run import execute
@@ -18,6 +19,7 @@ from ha.spec import Scenario
 from ha.system import System
 from ha.world.real.package_versions import executables_in
 from ha.world.real.scrubbing import deletion_notes
+from ha.world.real.world import RealWorld
 
 
 async def run_scenario(
@@ -34,7 +36,10 @@ async def run_scenario(
     Raises NotReadyError, NotSetUpError, WorldLostError and LeftoverError when there is no result.
     """
     started = datetime.now(UTC)
-    open_world = partial(worlds.real, system.programs, is_scrubbed=getattr(system, "has_secrets", False))
+    opened: list[RealWorld] = []
+    open_world = partial(
+        worlds.real, system.programs, is_scrubbed=getattr(system, "has_secrets", False), on_open=opened.append
+    )
     topology, seen = scenario.topology, set[Path]()
 
     def note_programs(_: object) -> None:
@@ -48,4 +53,5 @@ async def run_scenario(
         recording.phase("check")
         run = judge(system, scenario, observed, recording, seed=seed, started=started, world="real", repeat=repeat)
     used = replace(run.result, program_versions=user_versions(topology, seen), client_options=client_options(topology))
-    return replace(run, result=replace(used, notes=[*used.notes, *deletion_notes(directory)]))
+    diverted = confinement_notes(run.events, opened[0].private_copies.changes_of_programs)
+    return replace(run, result=replace(used, notes=[*used.notes, *diverted, *deletion_notes(directory)]))

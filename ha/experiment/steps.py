@@ -23,10 +23,11 @@ from ha.experiment.services import Services
 from ha.history import StepBegin, StepEvent, StepOutcome
 from ha.spec import Experiment, Step, Target, Topology
 from ha.spec.durations import format_duration
-from ha.spec.steps import NEW, NO_EFFECT, STEP_KINDS, target_of
+from ha.spec.problems import Problem, SpecError
+from ha.spec.steps import MACHINE_LIMIT, NEW, NO_EFFECT, STEP_KINDS, target_of
 from ha.spec.targets import new_node
 from ha.system import EventLog, NoLeaderSeenError, NotReadyError, Running, StepCall, StepFailedError
-from ha.system.protocols import Machine, MachineShell, Restore
+from ha.system.protocols import Machine, MachineLimitError, MachineShell, Restore
 from ha.world import Evidence, Host, NotAttestedError, Random
 
 _WORLD_ERRORS = (NotAttestedError, NotReadyError, NoLeaderSeenError, LookupError, ValueError, OSError)
@@ -39,6 +40,7 @@ class _Progress:
     def __init__(self) -> None:
         self.nodes: list[str] = []
         self.evidence: Evidence = {}
+        self.remarks: dict[str, object] = {}
         self.output = Output()
         self.missing = ""
 
@@ -62,13 +64,20 @@ class StepRunner:
         """Empty for steps by hand."""
 
     async def run_procedure(self, experiment: Experiment, injector: Injector) -> bool:
-        """Run all steps from the start of the load, and the faults that follow them. Returns whether all succeeded."""
+        """Run all steps from the start of the load, and the faults that follow them. Returns whether all succeeded.
+
+        Raises SpecError if this machine cannot run a command.
+        """
         self._procedure = experiment.steps
         start = trio.current_time()
         for step in experiment.steps:
             await trio.sleep_until(max(start + step.at_s, trio.current_time() + step.after_s))
             await injector.wait_due()
-            if not (await self.run(step)).is_done:
+            event = await self.run(step)
+            if MACHINE_LIMIT in event.evidence:
+                field = f"steps[{event.index}].run"
+                raise SpecError([Problem(file=experiment.name, field=field, message=str(event.error))])
+            if not event.is_done:
                 return False
             await injector.inject([fault for fault in experiment.faults if step.name and fault.after_step == step.name])
         await injector.wait_ended()
@@ -97,7 +106,7 @@ class StepRunner:
                 command=command,
                 nodes=progress.nodes,
                 outcome=outcome,
-                evidence=dict(progress.evidence),
+                evidence={**progress.evidence, **progress.remarks},
                 output=progress.output.without_secrets if self._procedure else progress.output.text,
                 error=error,
             )
@@ -114,6 +123,9 @@ class StepRunner:
                 progress.evidence = await self._perform(step, progress)
             except* StepFailedError as group:
                 refusals = _leaves(group)
+            except* MachineLimitError as group:
+                errors = _leaves(group)
+                progress.remarks[MACHINE_LIMIT] = "this is no verdict on the command"
             except* (KeyError, IndexError):
                 raise  # our bug. As a LookupError it would be blamed on the procedure
             except* _WORLD_ERRORS as group:
@@ -141,6 +153,7 @@ class StepRunner:
             bool(self._procedure),
             self._shared_directory(step),
             lambda node: self._services.restart([Victim(node)]),
+            progress.remarks.update,
         )
         services = self._services
         generic: dict[str, Callable[[StepCall], Awaitable[Evidence]]] = {

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
 
 from ha.spec.vocabulary import NetworkName
 from ha.world import World
 from ha.world.real.scrubbing import read_keys, scrubbed
-from ha.world.real.world import open_world
+from ha.world.real.world import RealWorld, open_world
 from ha.world.real.zygote.process import ZygoteProcess
 
 
@@ -23,6 +23,7 @@ async def real(
     network: NetworkName = "loopback",
     zygote: ZygoteProcess | None = None,
     is_scrubbed: bool = True,
+    on_open: Callable[[RealWorld], None] = lambda _: None,
 ) -> AsyncIterator[World]:
     """Open the real world. See `ha.world.real`, and for `is_scrubbed` `ha.world.real.scrubbing`."""
     assert directory is not None, "disks and logs need a directory"
@@ -32,6 +33,7 @@ async def real(
         async with open_world(
             nodes=nodes, directory=directory, seed=seed, preload=preload, zygote=zygote, network=network
         ) as world:
+            on_open(world)
             try:
                 yield world
             finally:

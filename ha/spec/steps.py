@@ -19,6 +19,8 @@ LOST, SURVIVORS, NEW, LEARNER = "lost", "survivors", "new", "learner"
 FILL_BYTES_MAX = 1 << 30
 NO_EFFECT = "no effect"
 """The key in the evidence of a step that found nothing to do. In an experiment, such a step fails."""
+PRIVATE_COPY, NOT_CONFINED, MACHINE_LIMIT = "private copy", "not confined", "machine limit"
+"""Keys in the evidence of a command: its diverted writes, why they were not diverted, and why it could not run."""
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -97,6 +99,13 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         str | None,
         Meta(description="run: the folder in $HERE. Other steps: that of their paths. Default: that of this file."),
     ] = None
+    writable: Annotated[
+        list[Annotated[str, Meta(min_length=1, max_length=4096)]] | None,
+        Meta(
+            description="run: more files and folders of your machine that the command really changes. Each must "
+            "exist. A path may begin with `~`, or be relative to $HERE."
+        ),
+    ] = None
 
     @property
     def snapshot_file(self) -> str | None:
@@ -148,7 +157,7 @@ STEP_KINDS: dict[StepName, StepKind] = {
         "that is on",
         "its exit status and its output",
         required=("run",),
-        optional=("target", "restores", "bump_revision", "here"),
+        optional=("target", "restores", "bump_revision", "here", "writable"),
         needs="nothing",
         on="nodes",
         real_only="it runs real programs",

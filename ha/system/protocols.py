@@ -228,10 +228,16 @@ class StepCall:
     """The working directory of commands, for a step that reads a file."""
     restart: Callable[[str], Awaitable[Evidence]] | None = None
     """Restarts a node, like the step of that name."""
+    remark: Callable[[Evidence], None] = lambda _evidence: None
+    """Takes evidence that is recorded even if the step fails."""
 
 
 class StepFailedError(Exception):
     """A step was refused, or did not have its effect. The message contains the reason that the system gave."""
+
+
+class MachineLimitError(Exception):
+    """The machine cannot run the command of a step. That is no failure of the system or of the procedure."""
 
 
 class Sighting(NamedTuple):

@@ -139,6 +139,7 @@ def add_step_arguments(parser: argparse.ArgumentParser) -> None:
     add("--binary", metavar="FILE", help="change-binary: the executable of etcd, or an installed version")
     add("--run", metavar="COMMAND", help="run: the shell command")
     add("--restores", metavar="FILE", help="run: the snapshot that the command puts back, relative to $SHARED")
+    add("--writable", action="append", metavar="PATH", help="run: let it really change this path; can be repeated")
     add("--refused", metavar="TEXT", help="the step must fail, with this text in its error")
     add("--timeout", type=duration, metavar="TIME", help="when to give up (default: the time to recover)")
 

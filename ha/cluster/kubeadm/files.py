@@ -9,7 +9,8 @@ rejects links.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+import shutil
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from posixpath import normpath
@@ -22,7 +23,8 @@ from ha.world.real.linux import exchange
 
 
 class NodeFiles:
-    def __init__(self, disks: Path) -> None:
+    def __init__(self, disks: Path, find_private: Callable[[Path], Path | None] = lambda _: None) -> None:
+        self._find_private = find_private
         self._disks = disks.resolve()
         self._member = self._disks / "etcd" / DATA_DIRECTORY
         self.data_directory = DATA
@@ -55,14 +57,22 @@ class NodeFiles:
     def check_data_directory(self, path: str) -> None:
         """Raise EditError if the command and the member would not see the same directory there."""
         stored = self.locate(path)
-        top = next(one for one in (Path(path), *Path(path).parents) if str(one.parent) in self.places)
+        top = self._top(path)
         if top.exists() and not is_of_node(top):
             raise EditError(f"{top} is a directory of the host. Allowed: a new one, such as {DATA}-restored")
         if stored.is_file():
             raise EditError(f"{path} is a file. Allowed: a directory")
 
+    def _top(self, path: str) -> Path:
+        """Return the entry of one of the `places` that holds a path."""
+        return next(entry for entry in (Path(path), *Path(path).parents) if str(entry.parent) in self.places)
+
     def use_data_directory(self, path: str) -> None:
-        """Give the stopped member another directory."""
+        """Give the stopped member another directory. One in a private copy moves to the disk, where faults reach it."""
+        top = self._top(path)
+        stored, private = self.locate(str(top)), self._find_private(top)
+        if private is not None and private.is_dir() and not stored.exists():
+            shutil.copytree(private, stored, symlinks=True)
         self.data_directory = path
         self._member.unlink(missing_ok=True)
         self._member.symlink_to(self.locate(path))

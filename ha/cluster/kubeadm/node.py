@@ -28,7 +28,7 @@ _JOINING = ("initial-cluster", "initial-cluster-state")
 class KubeadmNode:
     def __init__(self, cluster: Cluster, node: str, disks: Path) -> None:
         self._cluster, self._node = cluster, node
-        self.files = NodeFiles(disks)
+        self.files = NodeFiles(disks, lambda path: cluster.shell.find_private(path, node))
         self._planned: dict[str, Pod] = {}
         """What the plan had when the files last agreed with it."""
         self._applied: dict[str, Pod] = {}

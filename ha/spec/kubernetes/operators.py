@@ -50,6 +50,10 @@ class Program(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
         _Path, Meta(description="The folder that `{here}` stands for, relative to this file. A saved scenario sets it.")
     ] = "."
     """Absolute, once the file is loaded."""
+    writable: Annotated[
+        list[_Path],
+        Meta(description="More files and folders of your machine that it really changes, as for the step `run`."),
+    ] = []
 
 
 Programs: TypeAlias = Annotated[

@@ -25,6 +25,7 @@ from ha.spec import Topology
 from ha.spec.kubernetes.engines import PROGRAMS, REAL_ENGINES, Program, real_engines
 from ha.spec.kubernetes.haproxy import read_haproxy
 from ha.spec.problems import Problem, SpecError
+from ha.world.real.mounts import describe_noexec
 
 NOEXEC_CURE = "XDG_CACHE_HOME on a disk without noexec, for ha install and for your runs"
 _VERSION_S = 20.0
@@ -224,7 +225,7 @@ def _inspect(name: str, path: str, wanted: str | None) -> ExternalProgram:
             (path, *program.version_arguments), Path(shutil.which(path) or path).stat().st_ctime_ns
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise ExternalProgramError(f"{path} cannot be executed: {error}", advice) from error
+        raise ExternalProgramError(describe_noexec(path) or f"{path} cannot be executed: {error}", advice) from error
     found = re.search(program.version_pattern, output, re.MULTILINE)
     if found is None:
         command = " ".join([path, *program.version_arguments])

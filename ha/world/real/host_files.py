@@ -10,11 +10,14 @@ from contextlib import suppress
 from glob import glob
 from pathlib import Path
 
+from ha.world.real.external_programs import cache_directory
+
 NODE_PATHS = ("/etc/etcd", "/etc/kubernetes", "/var/lib/etcd", "/var/lib/kubelet")
 """A runbook means those of the node. Unless the node has them, their use is an error, even if the host lacks them."""
 OWN_PLACES = ("/etc", "/opt", "/srv", "/var/backups", "/var/lib", "/var/log")
 """In namespaces, what a command creates in these directories belongs to its node."""
 READ_ONLY = ("/boot", "/etc", "/opt", "/run", "/srv", "/usr", "/var")
+"""For the commands of a System, which are not confined."""
 MANAGERS = (
     *("systemctl", "systemd-run", "rc-service", "invoke-rc.d", "start-stop-daemon"),
     *("reboot", "shutdown", "poweroff", "halt"),
@@ -35,14 +38,6 @@ def scratch_places(env: Mapping[str, str]) -> set[str]:
     return {"/", "/mnt", "/tmp", "/var/tmp", os.path.realpath(env.get("HOME", "/"))} - {env["HERE"]}  # noqa: S108
 
 
-def personal_places(home: str) -> list[str]:
-    """Return more `READ_ONLY` for such a runbook: ``~/.bashrc`` and ``/backup`` mean those of the node."""
-    tops = [
-        one for one in Path("/").iterdir() if one.name not in ("dev", "proc", "sys", "tmp") and not one.is_symlink()
-    ]
-    return [str(one) for one in (*tops, Path(home).resolve()) if one != one.parent]
-
-
 def is_of_node(path: Path) -> bool:
     """Report whether the host's entry is left out of a directory of the node. Runbooks move ``/tmp/*.yaml``."""
     return any(map(path.match, ("*.yaml", ".kube", "/var/lib/etcd*", "/etc/kubernetes*")))
@@ -61,7 +56,7 @@ def names_node_files(command: str, here: str) -> bool:
 def find_files() -> list[str]:
     """Return the real paths of the data, the kubeconfigs and the sockets that this machine has."""
     paths = [*NODE_PATHS, *_DATA]
-    for home in _homes():
+    for home in homes():
         paths += [f"{home}/{name}" for name in (".kube", ".kube/config", ".docker/run", ".docker/desktop")]
     for directory in ("/run", "/var/run", f"/run/user/{os.getuid()}", os.environ.get("XDG_RUNTIME_DIR") or "/run"):
         for pattern in (*_SOCKETS, *_RUNTIMES):
@@ -72,7 +67,8 @@ def find_files() -> list[str]:
     return sorted({os.path.realpath(path) for path in filter(os.path.exists, paths)})
 
 
-def _homes() -> Iterator[str]:
+def homes() -> Iterator[str]:
+    """Yield the home directories of the user, also of the one who called sudo."""
     yield os.environ.get("HOME", "/root")
     for uid in (0, os.getuid(), os.environ.get("SUDO_UID", "0")):
         with suppress(KeyError, ValueError):  # no such user
@@ -82,5 +78,6 @@ def _homes() -> Iterator[str]:
 def find_programs(names: Collection[str]) -> list[str]:
     """Return the paths of these programs. A link's target counts only under such a name: it may be BusyBox."""
     directories = {Path(one).absolute() for one in (*os.get_exec_path(), *_PROGRAM_DIRECTORIES)}
+    directories.update(cache_directory().glob("*/*/bin"))
     found = set(filter(os.path.isfile, (directory / name for directory in directories for name in names)))
     return sorted(str(path) for path in found | {one.resolve() for one in found} if path.name in names)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import stat
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -46,6 +47,14 @@ def noexec_mount(path: Path | str) -> Path | None:
         return None
     point = mount_of(Path(path))
     return point.path if point else Path("/")
+
+
+def describe_noexec(program: Path | str) -> str | None:
+    """Return the problem and the remedy, if only its mount keeps a file from running."""
+    file = Path(program)
+    if (mount := noexec_mount(file)) is None or not file.is_file() or not file.stat().st_mode & stat.S_IXUSR:
+        return None
+    return f"{file} cannot run, because {mount} is mounted noexec: use a folder on another file system"
 
 
 def make_trees_read_only(roots: Collection[Path], kept: Collection[Path] = ()) -> None:

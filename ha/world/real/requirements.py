@@ -20,6 +20,7 @@ from ha.spec.platforms import require_linux
 from ha.spec.problems import Problem, SpecError
 from ha.spec.vocabulary import FaultName
 from ha.world.real import seccomp, vdso
+from ha.world.real.confinement.policy import check_allowed
 from ha.world.real.external_programs import locate_programs
 from ha.world.real.namespaces.probe import require_namespaces
 from ha.world.real.python_packages import CLIENT_LIBRARIES
@@ -55,6 +56,9 @@ def require_programs(topology: Topology, path: Path | str) -> Topology:
             check_executables(program, path)
         except SpecError as error:
             raise SpecError(replace(one, field=field_in_file(one.field)) for one in error.problems) from None
+    for i, operator in enumerate(topology.programs):
+        if problems := list(check_allowed(operator.writable, operator.here, path, f"programs[{i}].writable")):
+            raise SpecError(problems)
     located = locate_programs(topology, path)
     if topology.network == "namespaces":
         _require_namespaces_once()

@@ -1,42 +1,34 @@
 """Keeps the command of a step away from the services and the cluster of the user's machine.
 
 The command gets a mount namespace, and no capability to change it. That guards against accidents, not against attacks.
+On Kubernetes, all that follows is built on the view of `ha.world.real.confinement`, which diverts its writes.
 
 An empty directory would hide the host's files too, but ``rm -rf /var/lib/etcd/member`` would seem to work. So a hidden
-name is a link into a loop, on a read-only file system: every use fails, also for root. Following a link sets its
+name is a link into a loop, which cannot be removed: every use fails, also for root. Following a link sets its
 access time, which shows the use of one of `NODE_PATHS` even if the command ignores the error. These links exist
 whether or not the host has the path.
 
 A node with its own files then covers directories such as /var/lib with its own. The entries of the host are mounted
-into them, as protected as before. Rejected: overlayfs, which refuses a directory with mounts in a user namespace.
+into them, as protected as before. Rejected: an overlay, because ha changes these files while the command runs.
 """
 
 from __future__ import annotations
 
 import os
-import re
 import stat
-import subprocess
-import sys
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
 import msgspec
 
 from ha.spec.problems import Problem, SpecError
-from ha.world.real import linux
-from ha.world.real.host_files import (
-    MANAGERS,
-    NODE_PATHS,
-    READ_ONLY,
-    find_files,
-    find_programs,
-    is_of_node,
-    personal_places,
-)
+from ha.world.real.confinement import has_mount_namespaces, probe
+from ha.world.real.confinement.view import Confinement, enter_view
+from ha.world.real.host_files import MANAGERS, NODE_PATHS, READ_ONLY, find_files, find_programs, is_of_node
 from ha.world.real.lifeline import die_with_parent
+from ha.world.real.mounts import is_below, is_read_only, make_trees_read_only, pinned
 from ha.world.real.namespaces import syscalls
 from ha.world.real.namespaces.refusals import NamespacesRefusedError, advise
 
@@ -53,52 +45,77 @@ class Sandbox(msgspec.Struct, frozen=True, kw_only=True):
     programs: dict[str, str]
     """The replacement for each program."""
     writable: list[str]
+    """Without a `confinement`: the exceptions from `READ_ONLY`."""
     endangered: list[str]
     """See `find_endangered`."""
     places: dict[str, str] = {}
     """The directory of the node that covers each of these directories."""
     home: str = "/"
-    """It is writable too, unless the node covers the root. Then only its cache is."""
+    confinement: Confinement | None = None
 
     def enter(self) -> bool:
         """Move this process inside, before any thread starts. Raises NamespacesRefusedError and OSError.
 
         Returns False if the machine refuses that, and has nothing to protect.
         """
-        parent, own = os.getppid(), Path(self.directory)
+        parent = os.getppid()
         try:
             syscalls.enter_mount_namespace()
         except OSError as error:
             if self.endangered or self.places:
-                raise _refusal(self.endangered or self.places, error.errno) from error
+                raise _refusal(self.endangered or self.places, advise(error.errno)) from error
             return False
         finally:
             die_with_parent(parent)  # a change of credentials resets it
-        if "/" in self.places:
-            _protect([*READ_ONLY, *personal_places(self.home)], [*self.writable, f"{self.home}/.cache"])
-        else:
+        home = Path(self.home).resolve()
+        places = {Path(name).resolve(): Path(stored) for name, stored in self.places.items()}
+        left_out = [home / name for name in _names(home) if is_of_node(home / name)] if home in places else []
+        if self.confinement is None:
             _protect(READ_ONLY, [*self.writable, self.home])
-        syscalls.mount_tmpfs(own)
-        (own / "loop").symlink_to("loop")
-        os.mknod(own / "socket", stat.S_IFSOCK)  # it can be neither opened nor connected to
-        for program, replacement in self.programs.items():
-            with _pinned(Path(program)) as place:
-                syscalls.bind_mount(Path(replacement), place)
-        for path in map(Path, sorted(self.hidden, reverse=True)):  # the content before its directory
+        else:
+            enter_view(self.confinement, {**dict.fromkeys(left_out), **self._traps()})
+        hidden = list(map(Path, self.hidden))
+        if home in places and self._is_diverted(home):  # under a cover, its entries could not be deleted
+            _show_data_directories(places.pop(home), home)
+            hidden = [path for path in hidden if not is_below(path, left_out)]
+        self._hide(hidden)
+        self._set_traps()
+        with self._mount_points().open("wb", buffering=0) as record:
+            for directory in filter(os.path.isdir, sorted(places, reverse=True)):  # the root is the last
+                _cover(directory, places[directory], record)
+        return True
+
+    def _is_diverted(self, home: Path) -> bool:
+        is_protected = self.confinement is not None and str(home) in self.confinement.protected
+        return is_protected and home != home.parent and not is_read_only(home)
+
+    def _hide(self, hidden: Iterable[Path]) -> None:
+        """Replace the programs, and hide the files. An earlier command may have deleted some in the private copy."""
+        directory = Path(self.directory)
+        syscalls.mount_tmpfs(directory)
+        (directory / "loop").symlink_to("loop")
+        os.mknod(directory / "socket", stat.S_IFSOCK)  # it can be neither opened nor connected to
+        for program in filter(os.path.lexists, self.programs):
+            with pinned(Path(program)) as place:
+                syscalls.bind_mount(Path(self.programs[program]), place)
+        for path in filter(os.path.exists, sorted(hidden, reverse=True)):  # the content before its directory
             if path.is_dir():
-                _hide_directory(path, own / "loop")
+                _hide_directory(path, directory / "loop")
             else:
-                syscalls.bind_mount(own / "socket", path)
-        traps = self._traps()
-        for trap in traps.values():
+                syscalls.bind_mount(directory / "socket", path)
+
+    def _set_traps(self) -> None:
+        missing = {}
+        for path, trap in self._traps().items():
             trap.symlink_to("loop")
             os.utime(trap, (0, 0), follow_symlinks=False)
-        for directory in filter(Path.is_dir, {path.parent for path in traps}):
-            _add_links(directory, {path.name: trap for path, trap in traps.items() if path.parent == directory})
-        with self._mount_points().open("wb", buffering=0) as record:
-            for name in filter(os.path.isdir, sorted(self.places, reverse=True)):  # the root is the last
-                _cover(Path(name).resolve(), Path(self.places[name]), record)
-        return True
+            if path.is_symlink() and path.readlink() == trap:
+                with pinned(path) as link:
+                    syscalls.bind_mount(link, link)  # a mount point cannot be moved or deleted
+            else:
+                missing[path] = trap
+        for directory in filter(Path.is_dir, {path.parent for path in missing}):
+            _add_links(directory, {path.name: trap for path, trap in missing.items() if path.parent == directory})
 
     def clean_up(self) -> None:
         """Remove the host's names from the directories of the node. Call it from outside, after the command."""
@@ -136,41 +153,29 @@ def find_endangered(commands: Collection[str]) -> list[str]:
 
 def require_sandbox(commands: Collection[str], file: Path | str) -> None:
     """Raise SpecError if these commands need a sandbox, and the machine refuses it."""
-    if commands and (endangered := find_endangered(commands)):
-        probe = [sys.executable, "-P", "-m", __name__]
-        if code := subprocess.run(probe, stdin=subprocess.DEVNULL, check=False).returncode:  # noqa: S603  (fixed)
-            raise SpecError([Problem(file=str(file), field="steps", message=str(_refusal(endangered, code)))])
+    if commands and (endangered := find_endangered(commands)) and (refusal := probe()) and not has_mount_namespaces():
+        raise SpecError([Problem(file=str(file), field="steps", message=str(_refusal(endangered, refusal.advice)))])
 
 
-def _refusal(endangered: Iterable[str], code: int | None) -> NamespacesRefusedError:
+def _refusal(endangered: Iterable[str], advice: str) -> NamespacesRefusedError:
     paths = ", ".join(endangered)
-    return NamespacesRefusedError(f"create the namespace that hides its {paths} from `run` steps", advise(code))
+    return NamespacesRefusedError(f"create the namespace that hides its {paths} from `run` steps", advice)
 
 
 def _protect(directories: Iterable[str], writable: Iterable[str]) -> None:
     """Make directories read-only, with all mounts below, except for the `writable` ones in there."""
     roots = {Path(one).resolve() for one in directories}
-    kept = {path for one in writable if _is_below(path := Path(one).resolve(), roots)}
+    kept = {path for one in writable if is_below(path := Path(one).resolve(), roots)}
     for path in filter(os.path.isdir, sorted(roots | kept)):
         syscalls.bind_mount(path, path)
-    for line in Path("/proc/self/mountinfo").read_bytes().splitlines():
-        path = Path(os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), line.split()[4])))
-        if _is_below(path, roots) and not _is_below(path, kept) and _is_mount(path, int(line.split()[0])):
-            syscalls.make_read_only(path)
+    make_trees_read_only(roots, kept)
 
 
-def _is_below(path: Path, directories: Iterable[Path]) -> bool:
-    return any(map(path.is_relative_to, directories))
-
-
-def _is_mount(path: Path, mount_id: int) -> bool:
-    """Report whether a path leads to this mount. Another one may cover it, or the user may lack access."""
-    try:
-        with _pinned(path) as place:
-            place.stat()
-            return f"mnt_id:\t{mount_id}\n" in Path("/proc/self/fdinfo", place.name).read_text(encoding="ascii")
-    except OSError:
-        return False
+def _show_data_directories(stored: Path, home: Path) -> None:
+    """Mount what `NodeFiles.use_data_directory` has moved from the private copy to the disk of the node."""
+    for entry in filter(Path.is_dir, stored.iterdir()):
+        (home / entry.name).mkdir(exist_ok=True)
+        syscalls.bind_mount(entry, home / entry.name)
 
 
 def _hide_directory(directory: Path, loop: Path) -> None:
@@ -187,7 +192,7 @@ def _hide_directory(directory: Path, loop: Path) -> None:
 
 def _add_links(directory: Path, links: Mapping[str, Path]) -> None:
     """Replace a directory by a read-only one with the same entries, and with these links."""
-    with _pinned(directory.resolve()) as original:
+    with pinned(directory.resolve()) as original:
         names = _names(directory) - links.keys()
         syscalls.mount_tmpfs(directory)
         directory.chmod(0o755)
@@ -203,7 +208,7 @@ def _cover(directory: Path, own: Path, record: BinaryIO) -> None:
     """Replace a directory by `own`, and show its entries in there. `record` receives the paths that this creates."""
     is_root = directory == directory.parent
     top = directory / ".." if is_root else directory  # only ".." leads into a mount on the root
-    with _pinned(directory) as original:
+    with pinned(directory) as original:
         names = [name for name in _names(directory) - _names(own) if not is_of_node(directory / name)]
         record.write(b"".join(bytes(own / name) + b"\0" for name in names))
         syscalls.bind_mount(own, directory)
@@ -228,19 +233,5 @@ def _show(source: Path, place: Path) -> None:
 def _names(directory: Path) -> set[str]:
     try:
         return {entry.name for entry in directory.iterdir()}
-    except PermissionError:
+    except (PermissionError, FileNotFoundError):
         return set()
-
-
-@contextmanager
-def _pinned(path: Path) -> Iterator[Path]:
-    """Yield a path to this very file, even if it is a link or a later mount covers it."""
-    with linux.closing_fd(os.open(path, os.O_PATH | os.O_NOFOLLOW)) as descriptor:
-        yield Path("/proc/self/fd", str(descriptor))
-
-
-if __name__ == "__main__":
-    try:
-        syscalls.enter_mount_namespace()
-    except OSError as refused:
-        sys.exit(refused.errno)

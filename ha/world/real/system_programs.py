@@ -15,9 +15,12 @@ from ha.spec.kubernetes.engines import PROGRAMS
 from ha.spec.problems import Problem, SpecError
 from ha.world.real.bundles import Bundle, bundles_of, needed_bundles, search_paths
 from ha.world.real.external_programs import NOEXEC_CURE, installed_directories, noexec_problem
+from ha.world.real.mounts import describe_noexec
 
 _SBIN = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 """Distributions install servers here, even if the PATH of unprivileged users does not include it."""
+_PROGRAM_HERE = re.compile(r'(?:^|[;&|(])\s*"?(?:\{here}|\$HERE|\$\{HERE})"?/([\w./+-]+)', re.MULTILINE)
+_WITHOUT_NOEXEC = "a program on another mount, or a script after its interpreter"
 _UNKNOWN = "\0"
 """Stands for values that exist only in a run."""
 
@@ -76,10 +79,21 @@ def check_executables(system: SystemSpec, file: Path | str) -> None:
     problems = {
         field: Problem(file=str(file), field=f"{field}[0]", message=missing[0], allowed=missing[1])
         for field, (program, *_), path in _commands(system)
-        if (missing := _describe_missing(program, path, system))
+        if (missing := _describe_noexec(program, path) or _describe_missing(program, path, system))
     }
+    for field, program in _programs_of_faults(system):
+        if reason := describe_noexec(program):
+            problems[field] = Problem(file=str(file), field=field, message=reason, allowed=_WITHOUT_NOEXEC)
     if problems:
         raise SpecError(list(problems.values()))
+
+
+def _programs_of_faults(system: SystemSpec) -> Iterator[tuple[str, Path]]:
+    """Yield the field and the path of each file in ``{here}`` that one of the `commands` executes."""
+    for name, command in system.commands.items():
+        for field, script in (("run", command.run), ("undo", command.undo)):
+            for program in _PROGRAM_HERE.findall((script or "").replace("\\\n", " ")):
+                yield f"commands.{name}.{field}", Path(system.here, program)
 
 
 def expanded_texts(system: SystemSpec) -> Iterator[str]:
@@ -108,6 +122,14 @@ def _commands(system: SystemSpec) -> Iterator[tuple[str, list[str], str]]:
         path = role_environment(scope).get("PATH", default_path)
         for (field, command), is_bootstrap in product(role.commands.items(), (True, False)):
             yield f"roles.{name}.{field}", expand_command(command, scope._replace(is_bootstrap=is_bootstrap)), path
+
+
+def _describe_noexec(program: str, path: str) -> tuple[str, str] | None:
+    """Return the problem and the remedy, if only a mount keeps the program from running."""
+    if _UNKNOWN in program or shutil.which(program, path=path):
+        return None
+    files = filter(os.path.isfile, (Path(directory, program) for directory in path.split(os.pathsep)))
+    return next(((reason, _WITHOUT_NOEXEC) for file in files if (reason := describe_noexec(file))), None)
 
 
 def _describe_missing(program: str, path: str, system: SystemSpec) -> tuple[str, str] | None:

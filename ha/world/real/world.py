@@ -59,6 +59,7 @@ from ha.world import (
 )
 from ha.world.disturbances import BitFlip, LinkDisturbance, delays_between
 from ha.world.real.address_plan import plan_addresses
+from ha.world.real.confinement.copies import PrivateCopies
 from ha.world.real.disk import RealDisk
 from ha.world.real.disturbances import Disturbances
 from ha.world.real.host import Log, NoProcesses, RealHost, open_log
@@ -106,7 +107,12 @@ class RealWorld:
         self._publish, self._to_publish = trio.open_memory_channel[int](inf)
         self._relaying = trio.CancelScope()
         self.logs = Logs(self._directory)
+        self.private_copies = PrivateCopies()
         self._link: Path | None = None
+
+    @property
+    def directory(self) -> Path:
+        return self._directory
 
     def address(self, node: str) -> str:
         """Raises LookupError."""
@@ -326,6 +332,7 @@ class RealWorld:
                 shutil.rmtree(self._pki)
             if self._link is not None:
                 self._link.unlink(missing_ok=True)
+            self.private_copies.close()
 
     async def _close_zygote(self) -> None:
         try:

@@ -1,7 +1,8 @@
 """Keeps a user's command from changing the files of the machine, except those on a list.
 
-`view` shows the command a file system in which every other write goes to a private copy. `copies` stores these copies,
-and lists what is in them. On a machine without mount namespaces, `landlock` refuses such writes instead.
+`policy` makes the list. `view` shows the command a file system in which every other write goes to a private copy.
+`copies` stores these copies, and lists what is in them. On a machine without mount namespaces, `fallback` refuses such
+writes instead.
 """
 
 from __future__ import annotations

@@ -36,6 +36,8 @@ class PrivateCopies:
     def __init__(self) -> None:
         self._directory: Path | None = None
         self._remover: subprocess.Popen[bytes] | None = None
+        self.changes_of_programs: list[dict[str, list[str]]] = []
+        """Set by `close`. See `changes_since`."""
         self._name_files: dict[str, Path] = {}
 
     @property
@@ -66,12 +68,21 @@ class PrivateCopies:
             return [shared]
         return [self.directory / _digest(self._name_files[node].read_bytes()), shared]
 
+    def of_program(self, name: str, node: str) -> Path:
+        """Return the copy of a user's program. Overlays that are mounted at the same time cannot share one."""
+        return self.directory / "programs" / name / node
+
     def find(self, path: Path, node: str | None) -> Path | None:
         """Return where a changed path is stored. If it was deleted, that is no file. None: it is unchanged."""
         return find_in_copies(self.seen_by(node), path) if self._directory else None
 
     def close(self) -> None:
-        if self._remover is not None:
+        """Delete the copies. Call it when no command runs any more."""
+        if self._remover is None:
+            return
+        try:
+            self.changes_of_programs = [changes_since({}, copy) for copy in sorted(self.directory.glob("programs/*/*"))]
+        finally:
             self._remover.communicate(b"\n")
 
 
@@ -161,6 +172,8 @@ def read_changes(copy: Path) -> dict[Path, Change]:
         status = stored.lstat()
         if stat.S_ISCHR(status.st_mode):  # all whiteouts share one inode, so its time has no meaning
             changes[shown] = Change("deleted", 0)
+        elif stat.S_ISLNK(status.st_mode) and stored.readlink() == shown:  # from a substitute home to the real one
+            continue
         elif not stat.S_ISDIR(status.st_mode):
             changes[shown] = Change("written", status.st_ctime_ns)
         else:

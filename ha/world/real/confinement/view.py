@@ -64,6 +64,11 @@ def enter_view(confinement: Confinement, replaced: Mapping[Path, Path | None]) -
     os.chroot(".")
 
 
+def has_overlays() -> bool:
+    """Report whether the view of this process diverts writes. Otherwise it is read-only."""
+    return not is_read_only(_DEV)
+
+
 def mount_overlay(target: Path, lower: Sequence[Path], upper: Path, work: Path, flags: int = 0) -> None:
     """`lower`: the top layer first. It is volatile, or each unmount would sync the disk that the cluster uses."""
     with ExitStack() as stack:  # pinned paths need no escapes
@@ -75,7 +80,8 @@ def mount_overlay(target: Path, lower: Sequence[Path], upper: Path, work: Path, 
 class _View:
     def __init__(self, confinement: Confinement, replaced: Mapping[Path, Path | None]) -> None:
         self._confinement = confinement
-        self._replaced = {**replaced, _DEV / "ptmx": Path("pts/ptmx")}
+        outermost = {path: target for path, target in replaced.items() if not is_below(path.parent, replaced)}
+        self._replaced = {**outermost, _DEV / "ptmx": Path("pts/ptmx")}
         self._writable = set(map(Path, confinement.writable))
         self._listed = {_ROOT, *self._writable, *map(Path, confinement.protected)}
         self._mounts = {point.path for point in mount_points()}
@@ -104,6 +110,9 @@ class _View:
     def _target(self, path: Path) -> Path:
         return self._root.joinpath(*path.parts[1:])
 
+    def _boundaries_in(self, directory: Path) -> list[Path]:
+        return [path for path in self._boundaries if path != directory and is_below(path, [directory])]
+
     def _show(self, path: Path) -> None:
         """Show a file or a directory of the machine, so that no write reaches it."""
         if path == _PROC:
@@ -121,7 +130,7 @@ class _View:
     def _show_read_only(self, path: Path) -> None:
         target = self._target(path)
         syscalls.bind_mount(path, target)
-        if path.is_dir():
+        if path.is_dir() and self._boundaries_in(path):
             make_trees_read_only([target], [self._target(_PROC)])
         else:
             syscalls.make_read_only(target)
@@ -139,7 +148,7 @@ class _View:
         """Overlay a directory, and return the paths in it that need their own mounts. None: that is not possible."""
         if not os.access(directory, os.X_OK) or not directory.is_dir():
             return None
-        inner = [path for path in self._boundaries if path != directory and is_below(path, [directory])]
+        inner = self._boundaries_in(directory)
         if not inner and directory not in self._listed and is_read_only(directory):
             return None
         if directory != _DEV and (not inner or self._is_layer(directory)):
@@ -211,26 +220,25 @@ class _View:
 
     def _adopt_foreign_directories(self, top: Path, patch: _Patch) -> None:
         """Put the directories of other users and groups into a patch, with the files that the user may overwrite."""
-        pending = deque([top])
+        skipped = set(map(str, (*self._boundaries, *self._replaced)))
+        pending = deque([str(top)])
         for _ in range(_FOREIGN_DIRECTORIES_MAX):
             if not pending:
                 return
             directory = pending.popleft()
             is_writable = os.access(directory, os.W_OK)
             with suppress(OSError), os.scandir(directory) as entries:  # then a write fails, and changes nothing
-                patch.add_directory(directory)
+                patch.add_directory(Path(directory))
                 for entry in entries:
                     is_directory = entry.is_dir(follow_symlinks=False)
-                    if not (is_directory or is_writable) or not _is_foreign(entry):
-                        continue
-                    if (path := Path(entry)) in self._boundaries or path in self._replaced:
+                    if not (is_directory or is_writable) or entry.path in skipped or not _is_foreign(entry):
                         continue
                     if not is_directory:
-                        self._copy(path, patch.place(path))
-                    elif os.access(path, os.W_OK):
-                        pending.appendleft(path)
+                        self._copy(Path(entry), patch.place(Path(entry)))
+                    elif os.access(entry, os.W_OK):
+                        pending.appendleft(entry.path)
                     else:
-                        pending.append(path)
+                        pending.append(entry.path)
 
 
 def _is_foreign(entry: os.DirEntry[str]) -> bool:

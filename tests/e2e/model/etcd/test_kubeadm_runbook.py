@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.cli.ha import passing_run
 from tests.programs import require
 
@@ -17,6 +19,9 @@ etcdctl put state later
 etcdutl --data-dir /var/lib/etcd-new snapshot restore /opt/snapshot.db
 """
 WAIT_SAVED = "until etcdctl --command-timeout=300ms get state | grep saved; do sleep 0.1; done"
+RESTORE_AT_HOME = f"""
+etcdutl --data-dir ~/restored snapshot restore ~/backup.db
+sed -i "s|path: /var/lib/etcd-new|path: $HOME/restored|" {MANIFEST}"""
 STEPS = [
     {"run": SAVE},
     {"run": f"sed -i 's|dir=/var/lib/etcd|&-new|' {MANIFEST}", "refused": "--data-dir"},
@@ -28,11 +33,17 @@ STEPS = [
     {"step": "restore-snapshot", "snapshot": "missing.db", "refused": "missing.db"},
     {"step": "restore-snapshot", "snapshot": "s.yaml", "refused": "no snapshot"},
     {"step": "restore-snapshot", "snapshot": "/opt/snapshot.db"},
+    {"run": f"{WAIT_SAVED}; etcdctl snapshot save ~/backup.db; etcdctl put state later"},
+    {"run": f"{RESTORE_AT_HOME}; {WAIT_SAVED}", "restores": "../../../../home/backup.db"},
     {"run": f"{WAIT_SAVED}; systemctl mask etcd || true", "refused": "mask"},
 ]
 
 
-def test_the_node_follows_its_files_and_what_cannot_be_applied_fails(tmp_path: Path) -> None:
+def test_the_node_follows_its_files_and_what_cannot_be_applied_fails(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "home").mkdir()
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
     require("etcdctl")
     require("etcdutl")
     topology = {"name": "one", "nodes": [{"role": "etcd"}], "etcd": {"topology": "external"}, "network": "namespaces"}
@@ -44,7 +55,8 @@ def test_the_node_follows_its_files_and_what_cannot_be_applied_fails(tmp_path: P
     events = list(map(json.loads, (tmp_path / "out/events.jsonl").read_text().splitlines()))
     outcomes = [event["outcome"] for event in events if event["event"] == "step"]
     assert outcomes == ["refused" if "refused" in step else "ok" for step in STEPS]
-    first, second = (event["kept_revision"] for event in events if event["event"] == "rollback")
-    assert first == second
+    first, second, third = (event["kept_revision"] for event in events if event["event"] == "rollback")
+    assert first == second <= third
+    assert not list((tmp_path / "home").iterdir())
     assert any("real node" in note for note in result["notes"])
     assert not list((tmp_path / "out").rglob("*.key"))

@@ -25,18 +25,25 @@ mount -n --bind host/lib /var/lib
 mount -n --bind host/run /run
 mount -n --bind host/sbin /usr/local/sbin
 """
-FILES = ("kubernetes/manifests/etcd.yaml", "lib/etcd/member/db", "lib/other/db", "home/.kube/config", "admin.conf")
+FILES = (
+    "kubernetes/manifests/etcd.yaml",
+    "lib/etcd/member/db",
+    "lib/other/db",
+    "home/old.db",
+    "home/.kube/config",
+    "admin.conf",
+)
+KUBEADM = "home/.cache/ha/programs/kubernetes/1.0/bin/kubeadm"
 CONNECT = f"{sys.executable} -S -c 'import socket, sys; socket.socket(socket.AF_UNIX).connect(sys.argv[1])'"
 MEANT_FOR_THE_NODE = {
     "rm -rf /var/lib/etcd/member": "used /var/lib/etcd",
     "mv /etc/kubernetes/manifests/etcd.yaml . || true": "used /etc/kubernetes",
     "mv /var/lib/etcd /var/lib/etcd.old": "exit code",
-    "mkdir -p /var/lib/etcd-from-backup": "exit code",
     "sudo systemctl stop etcd": "called systemctl",
     "/usr/local/sbin/crictl stop etcd || true": "called crictl",
 }
 HARMFUL = {
-    "rm /var/lib/other/db": "exit code",
+    "PATH=$PATH:~/.cache/ha/programs/kubernetes/1.0/bin; kubeadm reset || true": "called kubeadm",
     "ls /var/lib/kubelet/pods || true": "used /var/lib/kubelet",
     "/usr/local/sbin/service docker stop": "docker does not run",
     "cat ~/.kube/config || rm ~/.kube/config": "exit code",
@@ -57,6 +64,8 @@ mkdir -p ~/.kube; echo node >~/.kube/config
 """In namespaces, the commands of `MEANT_FOR_THE_NODE` work."""
 HARMLESS = 'sudo service etcd restart; test -e ~/.kube/config; echo kept >"$HERE/written"'
 """kubectl makes that test, whichever kubeconfig it uses."""
+DIVERTED = "rm /var/lib/other/db ~/old.db; mkdir -p ~/backups; echo new >~/backups/latest.db"
+SEEN_LATER = "test ! -e /var/lib/other/db; test ! -e ~/old.db; grep new ~/backups/latest.db"
 AS_USER = "unshare --map-user=1000 --map-group=1000"
 REFUSE = "echo 0 >/proc/sys/user/max_mnt_namespaces;"
 """The limit is that of the test's user namespace."""
@@ -66,7 +75,7 @@ HA = f"{Path(sys.executable).with_name('ha')} run s.yaml --out 11:00"
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Path]:
     root = tmp_path / "host"
-    for name in (*FILES, "sbin/service", "sbin/systemctl", "sbin/multi-call"):
+    for name in (*FILES, "sbin/service", "sbin/systemctl", "sbin/multi-call", KUBEADM):
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(f"#!/bin/sh\necho $0 >>{root}/called\n")
         (root / name).chmod(0o755)
@@ -101,23 +110,49 @@ def _outcomes(host: Path) -> list[str]:
 
 def test_without_the_sandbox_each_command_reaches_the_decoys(host: Path) -> None:
     ended = _on_decoys(
-        host, "\n".join(["HERE=.", *(one.removeprefix("sudo ") for one in MEANT_FOR_THE_NODE | HARMFUL)])
+        host, "\n".join(["HERE=.", DIVERTED, *(one.removeprefix("sudo ") for one in MEANT_FOR_THE_NODE | HARMFUL)])
     )
     assert ended.returncode == 0, ended.stderr
-    assert len((host / "called").read_text().splitlines()) == 3
-    assert not any((host / name).exists() for name in FILES[:3])
+    assert len((host / "called").read_text().splitlines()) == 4
+    assert not any((host / name).exists() for name in FILES[:4])
 
 
 @pytest.mark.parametrize(("network", "user"), [("loopback", AS_USER), ("namespaces", "")], ids=["user", "root"])
 def test_a_command_that_reaches_for_the_host_fails_and_changes_nothing(host: Path, network: str, user: str) -> None:
     harmful, first = (MEANT_FOR_THE_NODE | HARMFUL, "") if network == "loopback" else (HARMFUL, ON_THE_NODE)
     steps = [{"run": command, "refused": reason} for command, reason in harmful.items()]
-    _write_scenario(host, [*steps, {"run": first + HARMLESS}], network)
+    _write_scenario(host, [*steps, {"run": DIVERTED}, {"run": SEEN_LATER}, {"run": first + HARMLESS}], network)
     before = sorted(host.rglob("*"))
     ended = _on_decoys(host, f"{user} {HA}")
-    assert _outcomes(host) == [*("refused" for _ in harmful), "ok"], ended.stdout + ended.stderr
+    assert _outcomes(host) == [*("refused" for _ in harmful), "ok", "ok", "ok"], ended.stdout + ended.stderr
     assert sorted(host.rglob("*")) == before
     assert (host.parent / "written").read_text() == "kept\n"
+    reports = [ended.stdout, *((host.parent / "11:00" / name).read_text() for name in ("result.json", "report.html"))]
+    for report in reports:
+        assert "~/backups/latest.db" in report
+        assert "~/old.db" in report
+    assert not list(host.parent.rglob("latest.db"))
+
+
+def test_only_a_program_on_a_noexec_mount_ends_the_run_and_without_a_verdict(host: Path) -> None:
+    script = "echo true >job.sh; chmod +x job.sh; ./job.sh"
+    allowed = {"run": "sudo rm ~/old.db", "writable": ["~"]}
+    _write_scenario(host, [allowed, {"run": script}])
+    ended = _on_decoys(host, f"mkdir 11:00; ln -s 11:00 out; mount -n -o bind,noexec 11:00 11:00; {HA} --out out")
+    assert _outcomes(host) == ["ok", "failed"], ended.stdout + ended.stderr
+    assert (ended.returncode, "11:00 is mounted noexec" in ended.stderr) == (2, True), ended.stderr
+    assert not (host / "home/old.db").exists()
+
+
+def test_without_namespaces_a_run_warns_first_and_spares_the_home(host: Path) -> None:
+    _write_scenario(host, [{"run": "rm -f ~/old.db; echo new >~/latest.db"}, {"run": "grep new ~/latest.db"}])
+    nothing_to_hide = (
+        "umount -n /etc/kubernetes etc/kubernetes; rm -r etc/kubernetes host/run/* host/lib/* host/home/.kube"
+    )
+    ended = _on_decoys(host, f"{nothing_to_hide}; unset KUBECONFIG; {REFUSE} {HA}")
+    assert _outcomes(host) == ["ok", "ok"], ended.stdout + ended.stderr
+    assert ended.stderr.index("cannot be confined") < ended.stderr.index("step 1")
+    assert [path.name for path in host.glob("home/*.db")] == ["old.db"]
 
 
 def test_without_namespaces_a_host_with_such_files_refuses_the_run(host: Path) -> None:

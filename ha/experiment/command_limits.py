@@ -1,0 +1,91 @@
+"""Where this machine limits a user's command. Such a failure says nothing about the runbook, so it is no verdict."""
+
+from __future__ import annotations
+
+import os  # noqa: TID251  (commands run only in the real world)
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from tempfile import gettempdir
+
+from ha.spec import Step, Topology
+from ha.spec.problems import NOTES, SpecError
+from ha.system.protocols import MachineLimitError
+from ha.world.real import confinement
+from ha.world.real.confinement.copies import OTHER_TEMPORARY
+from ha.world.real.confinement.fallback import describe_protection
+from ha.world.real.confinement.policy import check_allowed
+from ha.world.real.external_programs import cache_directory
+from ha.world.real.host_files import NODE_PATHS
+from ha.world.real.mounts import describe_noexec, noexec_mount
+from ha.world.real.sandbox import Sandbox
+
+_CANNOT_EXECUTE = 126
+_DENIED_FILE = re.compile(r"([^:\n]+)(?:: [^:\n]+: bad interpreter)?: Permission denied")
+_ERRORS_OF_VIEW = ("read-only file system", "value too large for defined", "resource busy", "cross-device link")
+_LAST_LINES = 3
+"""An earlier error is one that the command ignored."""
+
+
+def is_confined(topology: Topology) -> bool:
+    """The commands of a System are not: they share files and sockets with its programs."""
+    return topology.system is None
+
+
+def check_commands(topology: Topology, steps: Mapping[str, Step], file: Path | str) -> None:
+    """Warn if this machine cannot confine the commands. `steps`: by the start of their fields. Raises SpecError."""
+    problems = [
+        problem
+        for prefix, step in steps.items()
+        for problem in check_allowed(step.writable, step.here, file, f"{prefix}writable")
+    ]
+    if problems:
+        raise SpecError(problems)
+    has_commands = any(step.run for step in steps.values()) or topology.programs
+    if has_commands and is_confined(topology) and (refusal := confinement.probe()):
+        protection = describe_protection(has_namespace=confinement.has_mount_namespaces())
+        NOTES.warning("%s; %s", protection, refusal)
+
+
+def place_for_scripts(preferred: Path) -> Path:
+    """Return a directory from which the scripts of ha can run. Raises MachineLimitError."""
+    places = [
+        place
+        for place in (preferred, *map(Path, (gettempdir(), *OTHER_TEMPORARY)), *cache_directory().parents[:3])
+        if os.pathsep not in str(place) and os.access(place, os.W_OK)  # a colon would split $PATH and $KUBECONFIG
+    ]
+    for place in places:
+        if noexec_mount(place) is None:
+            return place
+    mounts = ", ".join(dict.fromkeys(str(noexec_mount(place)) for place in places))
+    raise MachineLimitError(f"no command can run, because {mounts} are mounted noexec: set TMPDIR to another folder")
+
+
+def explain_noexec(output: str, exit_code: int | None, directories: Sequence[str]) -> str | None:
+    """Return the mount that kept a program from starting, as a reason. `directories`: where the command may work."""
+    for match in _DENIED_FILE.finditer("\n".join(output.splitlines()[-_LAST_LINES:])):
+        name = match[1].strip(" '\N{LEFT SINGLE QUOTATION MARK}\N{RIGHT SINGLE QUOTATION MARK}")
+        paths = [Path(directory, name) for directory in directories]
+        if file := next(filter(os.path.isfile, paths), None):
+            if reason := describe_noexec(file):
+                return reason
+        elif exit_code == _CANNOT_EXECUTE and not any(map(os.path.exists, paths)):  # it was a temporary file
+            folders = (next(filter(os.path.isdir, path.parents)) for path in paths)
+            if mount := next(filter(None, map(noexec_mount, folders)), None):
+                return f"{name} cannot run, because {mount} is mounted noexec: use a folder on another file system"
+    return None
+
+
+def explain_refused_write(output: str, sandbox: Sandbox, limitation: str) -> str | None:
+    """Return the error that the confinement has caused, as a reason. `limitation`: what this machine lacks for it."""
+    if sandbox.confinement is None:
+        return None
+    copy = sandbox.confinement.copies[0]
+    signs = (*_ERRORS_OF_VIEW, "permission denied", copy.lower()) if limitation else _ERRORS_OF_VIEW
+    for line in output.splitlines()[-_LAST_LINES:]:
+        if any(sign in line.lower() for sign in signs) and not any(
+            path in line for path in (*NODE_PATHS, *sandbox.hidden)
+        ):
+            cause = limitation or "the private copy cannot take this change"
+            return f"{line.strip()}; {cause}. To use the real path, list it under `writable`"
+    return None

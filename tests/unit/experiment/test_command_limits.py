@@ -1,0 +1,34 @@
+"""A failure is blamed on the machine only if the machine caused it."""
+
+from __future__ import annotations
+
+import pytest
+
+from ha.experiment.command_limits import explain_refused_write
+from ha.world.real.confinement.view import Confinement
+from ha.world.real.sandbox import Sandbox
+
+SANDBOX = Sandbox(
+    directory="",
+    hidden=["/home/user/.kube"],
+    programs={},
+    writable=[],
+    endangered=[],
+    confinement=Confinement(writable=[], protected=[], copies=["/copy"], scratch=""),
+)
+
+
+@pytest.mark.parametrize(
+    ("output", "limitation", "is_of_machine"),
+    [
+        ("rm: cannot remove '/opt/old.db': Device or resource busy", "", True),
+        ("rm: cannot remove '/var/lib/etcd': Device or resource busy", "", False),
+        ("touch: cannot touch '/home/user/.kube/new': Read-only file system", "", False),
+        ("Error: could not open /backup/db.part (permission denied)", "no namespaces", True),
+        ("Error: could not open /backup/db.part (permission denied)", "", False),
+        ("sh: 1: /copy/home/bin/backup: not found", "no namespaces", True),
+        ("Error: etcdserver: unhealthy cluster", "no namespaces", False),
+    ],
+)
+def test_only_an_error_of_the_confinement_is_explained(output: str, limitation: str, *, is_of_machine: bool) -> None:
+    assert bool(explain_refused_write(output, SANDBOX, limitation)) == is_of_machine
