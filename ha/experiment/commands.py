@@ -47,6 +47,7 @@ from ha.world.real.host_files import (
     PROCESS_FINDERS,
     find_files,
     find_programs,
+    named_paths,
     names_node_files,
     scratch_places,
 )
@@ -199,7 +200,8 @@ class _Command:
         scratch = Path(mkdtemp(dir=copies.directory))
         try:
             confinement = plan_confinement(self._needed(config.env), self._allowed, seen, scratch)
-            yield replace(confinement, has_own_network=config.has_own_network)
+            named = named_paths(self._call.step.run or "", config.env["HERE"])
+            yield replace(confinement, named=named, has_own_network=config.has_own_network)
         finally:
             if limitation := _read_report(config.limitation):
                 self._call.remark({NOT_CONFINED: limitation})
@@ -245,7 +247,7 @@ class _Command:
 
     def _machine_limit(self, config: command_process.Config, end: ProcessExit) -> str | None:
         """Return how this machine has caused the failure of the command, if it has."""
-        output = self._output.without_secrets
+        output = self._output.without_secrets.replace(f"{config.script}: ", "line ")
         directories = [config.env[name] for name in ("SHARED", "HERE", "DATA") if name in config.env]
         if reason := explain_noexec(output, end.code, directories):
             return reason

@@ -27,6 +27,7 @@ PROCESS_FINDERS = ("pkill", "killall", "pgrep", "pidof")
 """Without a PID namespace they find the host's etcd."""
 
 _SCRIPT_BYTES = 1 << 20
+_PATH = re.compile(rb"(?<![\w./])(?:~|\$HOME|\$\{HOME})?/[\w.+@-][\w./+@-]*")
 _SOCKETS = ("systemd/private", "dbus/system_bus_socket", "bus", "initctl", "snapd.socket", "*docker*.sock")
 _RUNTIMES = ("docker", "containerd", "containerd-rootless", "crio", "podman", "k3s", "k0s")
 _DATA = ("/etc/rancher", "/var/lib/rancher", "/var/lib/docker", "/var/lib/containerd", "/var/lib/containers")
@@ -45,12 +46,23 @@ def is_of_node(path: Path) -> bool:
 
 def names_node_files(command: str, here: str) -> bool:
     """Report whether a command names kubeadm's paths, or a script in the folder `here` that does."""
+    return any(re.search(rb"/etc/kubernetes|/var/lib/etcd", text) for text in _with_scripts(command, here))
+
+
+def named_paths(command: str, here: str) -> list[str]:
+    """Return the real paths of `here`, and of the absolute paths in a command and in its scripts."""
+    names = {name.decode() for text in _with_scripts(command, here) for name in _PATH.findall(text)}
+    expanded = (os.path.expanduser(re.sub(r"^\$\{?HOME}?", "~", name)) for name in names)  # noqa: PTH111  (never raises)
+    return sorted(set(map(os.path.realpath, (here, *expanded))))
+
+
+def _with_scripts(command: str, here: str) -> list[bytes]:
     texts = [os.fsencode(command)]
     for word in set(re.findall(r"[\w./-]+", command)):
         for script in filter(os.path.isfile, (Path(here, word), Path(here, word.partition("/")[2]))):
             with suppress(OSError), script.open("rb") as file:  # then the command cannot read it either
                 texts.append(file.read(_SCRIPT_BYTES))
-    return any(b"\0" not in text and re.search(rb"/etc/kubernetes|/var/lib/etcd", text) for text in texts)
+    return [text for text in texts if b"\0" not in text]
 
 
 def find_files() -> list[str]:

@@ -27,6 +27,7 @@ programs: [{name: op, command: %s, env: {WORD: "$HOME; {node}"}}]
 DIALLER = """\
 import os, re, socket, time
 host, port = re.search(r"server: https://(.+):(.+)", open(os.environ["KUBECONFIG"]).read()).groups()
+open(os.path.expanduser("~/op.py"), "a").write("# changed\\n")
 print("started", os.environ["WORD"])
 while True:
     try:
@@ -59,6 +60,9 @@ def test_faults_reach_a_program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         eventually(lambda: log.read_text().endswith("reached\n"))
         cluster.inject("kill", "all", component="op").undo()
         eventually(lambda: log.read_text().count("started $HOME; worker-1\n") == 2)
+        cluster.step("run", run="rm ~/op.py; echo >>~/t.yaml", writable=[file])
+    assert (tmp_path / "op.py").read_text() == DIALLER
+    assert file.read_text().endswith("\n\n")
 
 
 def test_a_program_that_does_not_start_shows_its_exit_code_and_log(tmp_path: Path) -> None:

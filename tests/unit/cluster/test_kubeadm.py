@@ -12,7 +12,7 @@ from ha.cluster.kubeadm.pods import EditError, decode_pod, static_pods, with_edi
 from ha.cluster.plan import Plan, plan
 from ha.spec.load import load_topology
 from ha.world.real.disk_corruption import flip_bit
-from ha.world.real.host_files import names_node_files
+from ha.world.real.host_files import named_paths, names_node_files
 
 NODE = "control-plane-1"
 TOPOLOGY = load_topology("stacked-3")
@@ -95,3 +95,5 @@ def test_a_runbook_is_recognised_in_its_script(tmp_path: Path) -> None:
     (tmp_path / "stop.sh").write_text("mv /etc/kubernetes/manifests /tmp")
     assert names_node_files('bash "$HERE/stop.sh"', str(tmp_path))
     assert not names_node_files("etcdctl snapshot save /tmp/backup.db", str(tmp_path))
+    named = named_paths('TO=/backup/etcd sh "$HERE/stop.sh"', str(tmp_path))
+    assert set(named) == {"/backup/etcd", "/etc/kubernetes/manifests", "/tmp", str(tmp_path)}

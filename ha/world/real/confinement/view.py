@@ -17,9 +17,9 @@ from __future__ import annotations
 import os
 import shutil
 import stat
-from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from heapq import heappop, heappush
 from pathlib import Path
 from tempfile import mkdtemp
 
@@ -34,8 +34,8 @@ _ROOT, _DEV, _TERMINALS, _PROC, _SYS = map(Path, ("/", "/dev", "/dev/pts", "/pro
 _KERNEL_SETTINGS = ("sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi")
 _FILE_BYTES_MAX, _COPIED_BYTES_MAX = 8 << 20, 64 << 20
 """What the patches hold. Further files stay read-only."""
-_FOREIGN_DIRECTORIES_MAX = 100
-"""For each overlay, the outer ones first. The search delays every command."""
+_FOREIGN_DIRECTORIES_MAX = 50
+"""For each overlay, besides the named ones. The search delays every command."""
 _UNMAPPED_ID = 65534
 
 
@@ -50,6 +50,8 @@ class Confinement(msgspec.Struct, frozen=True, kw_only=True):
     scratch: str
     """A directory on the file system of the copies, which can be deleted after the command."""
     has_own_network: bool = False
+    named: list[str] = []
+    """Paths that it is likely to use. They only guide the search for directories of other users."""
 
 
 def enter_view(confinement: Confinement, replaced: Mapping[Path, Path | None]) -> None:
@@ -219,26 +221,36 @@ class _View:
         return True
 
     def _adopt_foreign_directories(self, top: Path, patch: _Patch) -> None:
-        """Put the directories of other users and groups into a patch, with the files that the user may overwrite."""
-        skipped = set(map(str, (*self._boundaries, *self._replaced)))
-        pending = deque([str(top)])
-        for _ in range(_FOREIGN_DIRECTORIES_MAX):
+        """Put directories of other users and groups into a patch: the named ones, then those with few neighbours."""
+        skipped = {*self._boundaries_in(top), *self._replaced}
+        named = (path for path in map(Path, self._confinement.named) if top in path.parents)
+        starts = {next(filter(os.path.isdir, (path, *path.parents))) for path in named if not is_below(path, skipped)}
+        pending = [(1, str(directory)) for directory in sorted({top, *starts})]
+        known = set(map(str, skipped | starts))
+        for _ in range(len(starts) + _FOREIGN_DIRECTORIES_MAX):
             if not pending:
                 return
-            directory = pending.popleft()
-            is_writable = os.access(directory, os.W_OK)
-            with suppress(OSError), os.scandir(directory) as entries:  # then a write fails, and changes nothing
-                patch.add_directory(Path(directory))
-                for entry in entries:
-                    is_directory = entry.is_dir(follow_symlinks=False)
-                    if not (is_directory or is_writable) or entry.path in skipped or not _is_foreign(entry):
-                        continue
-                    if not is_directory:
-                        self._copy(Path(entry), patch.place(Path(entry)))
-                    elif os.access(entry, os.W_OK):
-                        pending.appendleft(entry.path)
-                    else:
-                        pending.append(entry.path)
+            rank, directory = heappop(pending)
+            with suppress(OSError):  # then a write fails there, and changes nothing
+                children = self._adopt(Path(directory), patch, known)
+                for child in children:
+                    heappush(pending, (2 if os.access(child, os.W_OK) else rank * (len(children) + 1), child))
+
+    def _adopt(self, directory: Path, patch: _Patch, skipped: Container[str]) -> list[str]:
+        """Put a directory into a patch, with the foreign files that the user may replace. Returns foreign folders."""
+        place = patch.add_directory(directory)
+        is_writable = os.access(directory, os.W_OK)
+        children = []
+        with os.scandir(directory) as entries:
+            for entry in entries:
+                is_directory = entry.is_dir(follow_symlinks=False)
+                if not (is_directory or is_writable) or entry.path in skipped or not _is_foreign(entry):
+                    continue
+                if is_directory:
+                    children.append(entry.path)
+                else:
+                    self._copy(Path(entry), place / entry.name)
+        return children
 
 
 def _is_foreign(entry: os.DirEntry[str]) -> bool:
