@@ -34,6 +34,7 @@ from ha.report.aborted import aborted_result
 from ha.report.directory import RESULT, write
 from ha.report.progress import Progress, SimulationProgress
 from ha.spec import Scenario
+from ha.spec.kubernetes.manifests import RejectedManifestError
 from ha.system import NotReadyError, StartFailedError
 from ha.systems import require_runnable, system_of
 from ha.workload import NotSetUpError
@@ -66,7 +67,8 @@ def run_once(spec: Scenario, inputs: RunInputs, seed: int, options: RunOptions, 
 def write_aborted(spec: Scenario, seed: int, options: RunOptions, directory: Path, error: Exception) -> None:
     """Write the result of a run that an error has ended, unless it has one."""
     repeat = command(["run", *options.words(spec, seed)])
-    result = aborted_result(spec, str(error) or repr(error), seed=seed, directory=directory, repeat=repeat)
+    reason = error.summary if isinstance(error, RejectedManifestError) else str(error) or repr(error)
+    result = aborted_result(spec, reason, seed=seed, directory=directory, repeat=repeat)
     try:
         if not (directory / RESULT).exists():
             write(Run(result=result, operations=[], events=[]), directory)

@@ -15,8 +15,8 @@ from ha.model.kube.client import KubeClient
 from ha.model.kube.conditions import condition, condition_status
 from ha.model.kube.errors import ApiError, Tolerating
 from ha.model.kube.kinds import Kind, Object
-from ha.spec.kubernetes.manifests import Manifest
-from ha.spec.problems import SpecError, nearest
+from ha.spec.kubernetes.manifests import Manifest, RejectedManifestError
+from ha.spec.problems import nearest
 from ha.system import NotReadyError
 
 _DEFINITION = "CustomResourceDefinition"
@@ -44,7 +44,7 @@ async def apply_manifests(client: KubeClient, manifests: Sequence[Manifest], on_
             waited_s = trio.current_time() - begun_s
             if isinstance(error, ApiError) and 400 <= error.status < 500 and error.status != 429:
                 if error.status not in (403, 404, 409) or waited_s >= _REFUSAL_S:
-                    raise SpecError([manifest.problem(f"the API server rejected it: {error.message}")])
+                    raise RejectedManifestError(manifest, error.message)
             elif waited_s >= _UNAVAILABLE_S:
                 raise NotReadyError(str(manifest.problem(f"not applied after {_UNAVAILABLE_S:g} s: {error}")))
             await trio.sleep(_RETRY_S)

@@ -16,6 +16,7 @@ from ha.cluster.view import View
 from ha.compare.measure import CannotMeasureError
 from ha.experiment import worlds
 from ha.experiment.failures import unwrapped_errors
+from ha.experiment.user_files import uses_private_files
 from ha.history import Event
 from ha.history.benchmark import Row
 from ha.http import HttpError
@@ -100,7 +101,10 @@ async def running_cluster(
     begun_s = trio.current_time()
     log = None if emit is None else EventLog(emit, lambda: trio.current_time() - begun_s)
     nodes = [*topology.node_roles, *spare_nodes]
-    async with worlds.real(PROGRAMS, nodes=nodes, directory=directory, seed=_SEED, network=topology.network) as world:
+    is_private = uses_private_files([topology], experiments)
+    async with worlds.real(
+        PROGRAMS, nodes=nodes, directory=directory, seed=_SEED, network=topology.network, is_private=is_private
+    ) as world:
         cluster = deploy(world, topology, directory.name, experiments)
         cluster.ready_limit_s *= 2  # a slow start is a measurement
         async with bring_up(cluster, "bench", log) as host:

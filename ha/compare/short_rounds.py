@@ -30,6 +30,7 @@ from ha.compare.outages import with_outages
 from ha.experiment import worlds
 from ha.experiment.judge import fault_records
 from ha.experiment.settling import stages
+from ha.experiment.user_files import uses_private_files
 from ha.history import Event, FaultEvent, Operation
 from ha.history.comparison import FailureRun
 from ha.history.result import Window
@@ -49,8 +50,11 @@ _ELECTIONS_WITHOUT_QUORUM = 3
 async def run_real(scenarios: Sequence[Scenario], round_: int, directory: Path) -> list[FailureRun]:
     """Measure one round of scenarios that have the same topology. Raises what `processes.run_scenario` raises."""
     nodes, network, runs = list(scenarios[0].topology.node_roles), scenarios[0].topology.network, []
+    is_private = uses_private_files([scenarios[0].topology], [scenario.experiment for scenario in scenarios])
     async with (
-        worlds.real(PROGRAMS, nodes=nodes, directory=directory, seed=round_ + 1, network=network) as world,
+        worlds.real(
+            PROGRAMS, nodes=nodes, directory=directory, seed=round_ + 1, network=network, is_private=is_private
+        ) as world,
         _loaded_cluster(world, scenarios) as cluster,
     ):
         for scenario in scenarios:

@@ -10,13 +10,11 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
-from ha.experiment.user_files import UserFiles
+from ha.experiment.user_files import find_user_files
 from ha.history.result import InputRecord, Run
 from ha.spec import Experiment, Scenario, Topology
-from ha.spec.kubernetes.config_lines import without_inline_secrets
-from ha.spec.kubernetes.manifests import manifest_files
+from ha.spec.stored import stored_document
 from ha.spec.write import dump
-from ha.world.real.system_programs import expanded_texts
 
 INPUTS, REPEAT = "inputs", "repeat.yaml"
 
@@ -27,16 +25,23 @@ class Inputs:
     def __init__(
         self, documents: Sequence[Path], topologies: Iterable[Topology], experiments: Iterable[Experiment]
     ) -> None:
-        found = _find(list(topologies), list(experiments))
-        self._root = Path(commonpath([*found.folders, *(file.parent for file in found.contents)] or [Path.cwd()]))
-        self._files = {relpath(file, self._root): (data, file.stat().st_mode) for file, data in found.contents.items()}
+        user_files = find_user_files(list(topologies), list(experiments))
+        folders = [*user_files.folders, *(path.parent for path in (*user_files.contents, *user_files.missing))]
+        self._root = Path(commonpath(folders or [Path.cwd()]))
+        self._files = {
+            relpath(file, self._root): (data, file.stat().st_mode) for file, data in user_files.contents.items()
+        }
         for number, document in enumerate(documents, start=1):
             file = document.parent.resolve() / document.name
             name = f"{number}-{file.name}" if file.name in self._files else file.name
-            if found.folders and file.is_relative_to(self._root):
+            if user_files.folders and file.is_relative_to(self._root):
                 name = relpath(file, self._root)
-            self._files[name] = without_inline_secrets(file.read_bytes()), file.stat().st_mode
-        left_out = {str(file): reason for file, reason in found.left_out.items()}
+            self._files[name] = stored_document(file).encode(), file.stat().st_mode
+        missing = {
+            path: reason for path, reason in user_files.missing.items() if relpath(path, self._root) not in self._files
+        }
+        self._missing = [relpath(path, self._root) for path in missing]
+        left_out = {str(path): reason for path, reason in (missing | user_files.external).items()}
         self.record = InputRecord(files=sorted(self._files), left_out=left_out)
 
     def copy(self, directory: Path) -> None:
@@ -60,7 +65,9 @@ class RunInputs(Inputs):
         self.copy(directory)
         lines = [f"Repeat this run with the files in {INPUTS}/: ha run {REPEAT}"]
         lines += [f"Not copied: {file!a}: {reason}" for file, reason in self.record.left_out.items()]
-        text = dump(self._relocated(replace(self._scenario, seed=seed), directory), comment="\n".join(lines))
+        needs = {f"{INPUTS}/{name}": str(self._root / name) for name in self._missing}
+        scenario = self._relocated(replace(self._scenario, seed=seed), directory)
+        text = dump(scenario, comment="\n".join(lines), needs=needs)
         (directory / REPEAT).write_text(text, encoding="utf-8")
 
     def _relocated(self, value: Any, directory: Path, field: str = "", here: str = "") -> Any:  # noqa: ANN401
@@ -74,13 +81,12 @@ class RunInputs(Inputs):
             return {key: self._relocated(one, directory, field, here) for key, one in value.items()}
         if isinstance(value, list):
             return [self._relocated(one, directory, field, here) for one in value]
-        if isinstance(value, str) and field in ("here", "manifests"):
+        if isinstance(value, str) and field == "here":
             copy = normpath(Path(INPUTS, relpath(value, self._root)))
-            if Path(value).is_dir():
-                (directory / copy).mkdir(parents=True, exist_ok=True)
+            (directory / copy).mkdir(parents=True, exist_ok=True)
             return copy
         if isinstance(value, str) and here and field in ("command", "setup", "env", "files", "run"):
-            for name in self._files:
+            for name in (*self._files, *self._missing):
                 if (file := self._root / name).is_relative_to(here):
                     value = value.replace(str(file), f"{'$HERE' if field == 'run' else '{here}'}/{relpath(file, here)}")
         return value
@@ -88,22 +94,3 @@ class RunInputs(Inputs):
 
 def with_inputs(run: Run, record: InputRecord | None) -> Run:
     return replace(run, result=replace(run.result, inputs=record))
-
-
-def _find(topologies: Sequence[Topology], experiments: Sequence[Experiment]) -> UserFiles:
-    found = UserFiles()
-    for program, _ in (one for topology in topologies for one in topology.rules.user_programs()):
-        found.add_commands([*expanded_texts(program), *program.client.options.values()], Path(program.here))
-        for name in (program.client.type, program.workload or ""):
-            if ":" in name:
-                found.add_module(name.partition(":")[0], Path(program.here))
-    for step in (step for experiment in experiments for step in experiment.steps):
-        if step.here is not None:
-            paths = [str(Path(step.here, name)) for name in (step.snapshot_file, step.binary, step.from_binary) if name]
-            found.add_commands([step.run or "", *paths], Path(step.here))
-    found.follow()
-    for paths in [one.manifests for one in topologies] + [one.manifests for one in experiments]:
-        for file in (file for path in paths for file in manifest_files(Path(normpath(path)))):
-            found.folders.append(file.parent)
-            found.add(file, file.parent)
-    return found

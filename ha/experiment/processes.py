@@ -13,6 +13,7 @@ from ha.experiment.diverted_writes import confinement_notes
 from ha.experiment.judge import judge
 from ha.experiment.recording import Listener, Recording
 from ha.experiment.run import execute
+from ha.experiment.user_files import uses_private_files
 from ha.experiment.user_programs import client_options, user_versions
 from ha.history.result import Run
 from ha.spec import Scenario
@@ -37,8 +38,10 @@ async def run_scenario(
     """
     started = datetime.now(UTC)
     opened: list[RealWorld] = []
+    is_scrubbed = getattr(system, "has_secrets", False)
+    is_private = is_scrubbed and uses_private_files([scenario.topology], [scenario.experiment])
     open_world = partial(
-        worlds.real, system.programs, is_scrubbed=getattr(system, "has_secrets", False), on_open=opened.append
+        worlds.real, system.programs, is_scrubbed=is_scrubbed, is_private=is_private, on_open=opened.append
     )
     topology, seen = scenario.topology, set[Path]()
 
@@ -54,4 +57,5 @@ async def run_scenario(
         run = judge(system, scenario, observed, recording, seed=seed, started=started, world="real", repeat=repeat)
     used = replace(run.result, program_versions=user_versions(topology, seen), client_options=client_options(topology))
     diverted = confinement_notes(run.events, opened[0].private_copies.changes_of_programs)
-    return replace(run, result=replace(used, notes=[*used.notes, *diverted, *deletion_notes(directory)]))
+    deleted = deletion_notes(directory, is_private=is_private)
+    return replace(run, result=replace(used, notes=[*used.notes, *diverted, *deleted]))

@@ -1,57 +1,110 @@
 """Finds the user's files that a run needs, by reading them. Nothing is imported or executed.
 
-The search starts at the paths in commands, and follows the imports and file names in scripts. Rejected: the whole
-folder, which may be a home directory.
+A file is known to be needed if the YAML passes it to a program, if a script runs it, or if Python imports it. Any other
+name in a script proves nothing: the script may write that file, or read a password from it. Such a file is only listed.
+Rejected: whole folders, which may hold backups or be a home directory.
 """
 
-# ruff: noqa: PTH112, PTH113  (the methods of Path raise an error for a text that is too long)
+# ruff: noqa: PTH112, PTH113, PTH207  (the methods of Path raise an error for a text that is too long)
 from __future__ import annotations
 
 import ast
 import re
+import shlex
 import warnings
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from glob import iglob
 from itertools import accumulate, islice
 from os.path import isdir, isfile, normpath  # noqa: TID251  (the user's files are outside of every world)
 from pathlib import Path
 
-from ha.world.real.folders import walk_files
+from ha.experiment.shell_text import FOLDER, ShellText
+from ha.spec import Experiment, Topology
 from ha.world.real.scrubbing import has_secret
+from ha.world.real.system_programs import expanded_arguments, expanded_texts
 
 FILES_MAX, BYTES_MAX = 500, 16 << 20
-_WORD = re.compile(r"[\w.+@/-]+")
-_HERE = re.compile(r'\$\{?HERE\b\}?"?')
-_COMMENT = re.compile(r"(?m)(?:^|\s)(?:#|//).*")
+_OTHER_LANGUAGES = (".js", ".mjs", ".rb", ".pl")
+_SCRIPT_SUFFIXES = (".sh", ".bash", *_OTHER_LANGUAGES)
+_ONLY_NAMED = "only named in a script or a text"
 _OF_MACHINE = re.compile(r"/+(usr|s?bin|lib\w*|etc|dev|proc|sys)/")
+
+
+def find_user_files(topologies: Sequence[Topology], experiments: Sequence[Experiment]) -> UserFiles:
+    files = UserFiles()
+    for program in (program for topology in topologies for program, _ in topology.rules.user_programs()):
+        here = Path(program.here)
+        for arguments in [*expanded_arguments(program), *([value] for value in program.client.options.values())]:
+            files.add_arguments(arguments, here)
+        for text in expanded_texts(program):
+            files.add_script(text, here)
+        for name in (program.client.type, program.workload or ""):
+            if ":" in name:
+                files.add_module(name.partition(":")[0], here)
+    for step in (step for experiment in experiments for step in experiment.steps):
+        if step.here is not None:
+            here = Path(step.here)
+            files.add_script(step.run or "", here)
+            files.add_arguments([str(here / name) for name in (step.binary, step.from_binary) if name], here)
+            if step.snapshot_file:
+                files.leave_out(here / step.snapshot_file, here, "a snapshot holds the Secrets of its cluster")
+    files.follow()
+    for paths in [topology.manifests for topology in topologies] + [experiment.manifests for experiment in experiments]:
+        files.external |= {Path(normpath(path)): "any value in a manifest may be a secret" for path in paths}
+    return files
+
+
+def uses_private_files(topologies: Sequence[Topology], experiments: Sequence[Experiment]) -> bool:
+    """Whether the content of a file that is not copied may reach the disks of the nodes."""
+    return bool(find_user_files(topologies, experiments).left_out)
 
 
 class UserFiles:
     def __init__(self) -> None:
         self.contents: dict[Path, bytes] = {}
-        self.left_out: dict[Path, str] = {}
-        """The reason for each."""
+        self.external: dict[Path, str] = {}
+        """What is not copied and has no place among the copies, with the reason."""
         self.folders: list[Path] = []
         """Where modules and the files that scripts name may be."""
         self.libraries: set[str] = set()
         """The imported packages that are in none of the folders."""
+        self._reasons: dict[Path, str] = {}
+        self._variables = {"HERE": FOLDER}
+        self._has_entered_folder = False
+        """Commands start in the run directory. Until a ``cd``, a bare name is no file of the user."""
 
-    def add_commands(self, texts: Iterable[str], here: Path) -> None:
-        """Add what the arguments, variables and scripts of one program name."""
+    @property
+    def missing(self) -> dict[Path, str]:
+        """What a repetition would look for among the copies, with the reason why it is not there."""
+        copied = {path for file in self.contents for path in (file, *file.parents)}
+        return {path: reason for path, reason in self._reasons.items() if path not in copied}
+
+    @property
+    def left_out(self) -> dict[Path, str]:
+        return self.missing | self.external
+
+    def add_arguments(self, arguments: Sequence[str], here: Path) -> None:
+        """Add each file that is a whole argument, the value in ``--name=value``, or an item of a search path."""
+        self.add_script(shlex.join(arguments), here)
+        for argument in arguments:
+            value = re.sub(r"^[\w.-]+=", "", argument)
+            for name in [value] if isfile(value) else re.split("[:,]", value):
+                if name.startswith(f"{here}/") and isfile(name):
+                    self._add_file(Path(normpath(name)), here)
+
+    def add_script(self, text: str, here: Path) -> None:
+        """Add the programs that a text for the shell runs, and list the other files that it names."""
         self._add_folder(here)
-        prefix = re.compile(re.escape(str(here)) + r"(?![\w.-])")
-        text = _COMMENT.sub("", _HERE.sub("\0", prefix.sub("\0", "\n".join(texts))))  # NUL stands for the folder
-        for rest in re.findall(r"\0/(?=([^\n\"']*))", text):
-            name = rest if isfile(here / rest) else re.split(r"[\s:;,|&<>)`]", rest)[0]
-            if re.search(r"[$*?]", name):
-                self.left_out[here / name] = "the shell computes this name"
-            self.add(here / name, here)
-        for name in filter(isfile, re.findall(r"(?<![\w\0./})])/[\w.+@/-]+", text)):
-            if not _OF_MACHINE.match(name):
-                self.left_out[Path(name)] = "named by an absolute path"
-        for module in re.findall(r"\s-m\s+([\w.]+)", text):
+        script = ShellText(text, here, self._variables)
+        self._has_entered_folder |= script.enters_folder
+        for name in script.names:
+            self._list_name(name, here)
+        for name, is_interpreted in script.programs:
+            for file, folder in self._locate(name, here):
+                if isfile(file) and (is_interpreted or _is_program(file)):
+                    self._add_file(file, folder)
+        for module in script.modules:
             self.add_module(f"{module}.__main__", here)
-        if re.search(r"\0(?!/\S)", text):  # as in `cd {here} && ./start`
-            self._add_names(_WORD.findall(text), here)
 
     def add_module(self, name: str, folder: Path) -> None:
         """Add a Python module with the packages that contain it."""
@@ -59,22 +112,32 @@ class UserFiles:
         if not sum(self._add_import(name, root) for root in tuple(self.folders)):
             self.libraries.add(name.partition(".")[0])
 
-    def add(self, path: Path, here: Path) -> None:
-        """Add a file, or the files of a folder other than `here`."""
-        path = Path(normpath(path))
+    def leave_out(self, path: Path, here: Path, reason: str) -> None:
+        """List a file, if it exists."""
         if isfile(path):
-            self._add_file(path, here)
-        elif isdir(path) and not here.is_relative_to(path):
-            self._add_folder(path)
-            files = list(islice((one for one in walk_files(path) if one.suffix != ".pyc"), FILES_MAX + 1))
-            if len(files) > FILES_MAX:
-                self.left_out[path] = f"more than {FILES_MAX} files"
-                return
-            for file in sorted(files):
-                if file.is_symlink():
-                    self.left_out[file] = "a link"
-                else:
-                    self.add(file, here)
+            reasons = self._reasons if path.is_relative_to(here) else self.external
+            reasons.setdefault(Path(normpath(path)), reason)
+
+    def _locate(self, name: str, here: Path) -> Iterator[tuple[Path, Path]]:
+        """Yield the paths for which a name in a script may stand, each with the folder that it is relative to."""
+        if name.startswith(f"{FOLDER}/") or (self._has_entered_folder and not name.startswith("/")):
+            for folder in dict.fromkeys([here, *self.folders]):
+                yield Path(normpath(folder / name.lstrip(f"{FOLDER}/"))), folder
+
+    def _list_name(self, name: str, here: Path) -> None:
+        if name.startswith("/") and isfile(name) and not _OF_MACHINE.match(name):
+            self.external[Path(name)] = "named by an absolute path"
+        for path, folder in self._locate(name, here):
+            if isfile(path):
+                self._reasons.setdefault(path, _ONLY_NAMED)
+            elif isdir(path) and not folder.is_relative_to(path):
+                self._add_folder(path)
+                if "/" in name:  # most words of a script name nothing
+                    self._reasons[path] = "a folder"
+            elif name.startswith(FOLDER):
+                pattern = re.sub(r"\$\{?\w+\}?", "*", name.lstrip(f"{FOLDER}/"))
+                for match in sorted(islice(iglob(pattern, root_dir=folder), FILES_MAX)):
+                    self.leave_out(folder / match, folder, "matches a name that the shell computes")
 
     def _add_folder(self, folder: Path) -> None:
         if folder not in self.folders:
@@ -84,38 +147,38 @@ class UserFiles:
         stems = [root / path for path in accumulate(name.split("."), "{}/{}".format)]
         files = [file for stem in stems for file in (stem / "__init__.py", Path(f"{stem}.py")) if isfile(file)]
         for file in files:
-            self.add(file, file.parent)
+            self._add_file(file, file.parent)
         return bool(files)
 
-    def _add_names(self, names: Iterable[str], here: Path) -> None:
-        """Most words of a script name nothing. So a folder is only searched, not copied."""
+    def _list_strings(self, names: Iterable[str], here: Path) -> None:
+        """Most strings of a program name nothing. So a folder is only searched, not listed."""
         for name in dict.fromkeys(name.strip("/") for name in names):
             for folder in dict.fromkeys([here, *self.folders]):
                 if isfile(path := Path(normpath(folder / name))):
-                    self._add_file(path, folder)
+                    self._reasons.setdefault(path, _ONLY_NAMED)
                 elif isdir(path) and not folder.is_relative_to(path):
                     self._add_folder(path)
 
     def _add_file(self, file: Path, here: Path) -> None:
-        if file in self.contents or file in self.left_out:
+        if file in self.contents:
             return
         try:
             if (
                 len(self.contents) >= FILES_MAX
                 or file.stat().st_size + sum(map(len, self.contents.values())) > BYTES_MAX
             ):
-                self.left_out[file] = f"over the limit of {FILES_MAX} files and {BYTES_MAX >> 20} MiB"
+                self._reasons[file] = f"over the limit of {FILES_MAX} files and {BYTES_MAX >> 20} MiB"
             elif any(part.startswith(".") for part in set(file.parts) - set(here.parts)):
-                self.left_out[file] = "a hidden file"
+                self._reasons[file] = "a hidden file"
             elif has_secret(data := file.read_bytes()):
-                self.left_out[file] = "contains a private key or a token"
+                self._reasons[file] = "contains a private key or a token"
             else:
                 self.contents[file] = data
         except OSError as error:
-            self.left_out[file] = str(error.strerror)
+            self._reasons[file] = str(error.strerror)
 
     def follow(self) -> None:
-        """Add what the scripts import and name, until nothing is new."""
+        """Add what the scripts import and run, until nothing is new."""
         done: set[Path] = set()
         while pending := [file for file in self.contents if file not in done]:
             done.update(pending)
@@ -123,27 +186,35 @@ class UserFiles:
                 data = self.contents[file]
                 if file.suffix == ".py" or re.match(rb"#!.*python", data):
                     self._follow_python(file)
-                elif file.suffix in (".sh", ".bash", ".js", ".mjs", ".rb", ".pl") or data.startswith(b"#!"):
-                    text = _COMMENT.sub("", data.decode(errors="replace"))
-                    self._add_names(
-                        [word + end for word in _WORD.findall(text) for end in ("", file.suffix)], file.parent
-                    )
-                    self.add_commands([text], self.folders[0])
+                elif file.suffix in _OTHER_LANGUAGES:
+                    strings = re.findall(r"""["']([\w./-]+)["']""", data.decode(errors="replace"))
+                    self._list_strings([name + end for name in strings for end in ("", file.suffix)], file.parent)
+                elif (file.suffix in ("", *_SCRIPT_SUFFIXES) and b"\0" not in data) or data.startswith(b"#!"):
+                    self.add_script(data.decode(errors="replace"), file.parent)
 
     def _follow_python(self, file: Path) -> None:
         try:
             with warnings.catch_warnings(action="ignore"):  # about the user's escape sequences
                 nodes = list(ast.walk(ast.parse(self.contents[file])))
         except (SyntaxError, ValueError, RecursionError):
-            self.left_out[file.with_name(f"the imports of {file.name}")] = "this Python cannot parse it"
+            self.external[file.with_name(f"the imports of {file.name}")] = "this Python cannot parse it"
             return
         texts = {(one.lineno, one.col_offset): one.value for one in nodes if isinstance(one, ast.Constant)}
-        self._add_names([text for _, text in sorted(texts.items()) if isinstance(text, str)], file.parent)
+        self._list_strings([text for _, text in sorted(texts.items()) if isinstance(text, str)], file.parent)
         for level, name in _imports(nodes):
             if level:
                 self._add_import(name, file.parents[:level][-1])
             else:
                 self.add_module(name, file.parent)
+
+
+def _is_program(file: Path) -> bool:
+    """A line of a here-document also looks like a command, and some file systems mark every file as executable."""
+    try:
+        with file.open("rb") as stream:
+            return file.suffix in _SCRIPT_SUFFIXES or stream.read(4).startswith((b"#!", b"\x7fELF"))
+    except OSError:
+        return False  # it stays listed
 
 
 def _imports(nodes: Iterable[ast.AST]) -> Iterator[tuple[int, str]]:

@@ -15,13 +15,18 @@ from ha.world.real.package_versions import library_version, program_version
 from ha.world.real.python_packages import CLIENT_LIBRARIES
 from ha.world.real.system_programs import named_programs
 
-_SECRET = re.compile(r"pass|secret|token|://[^/]*:[^/]*@", re.IGNORECASE)
+_SETTING = re.compile(
+    r"-?[0-9]{1,3}(\.[0-9]+)?|[0-9]+m?s|true|false|yes|no|on|off|none|one|all|any|majority|quorum|local|leader|direct"
+    r"|primary|secondary|main|classic|disable|require"
+    r"|linearizable|serializable|snapshot|repeatable.read|read.(committed|write|only)",
+    re.IGNORECASE,
+)
 
 
 def client_options(topology: Topology) -> dict[str, str]:
-    """Passwords are hidden, because the report is passed on without the files."""
+    """Show only values that are known to be settings, because the report is passed on without the files."""
     options = (item for program, _ in topology.rules.user_programs() for item in program.client.options.items())
-    return {name: "hidden" if _SECRET.search(f"{name} {value}") else value for name, value in options}
+    return {name: value if _SETTING.fullmatch(value) else "hidden" for name, value in options}
 
 
 def user_versions(topology: Topology, seen: Collection[Path]) -> dict[str, str]:

@@ -24,12 +24,13 @@ async def real(
     zygote: ZygoteProcess | None = None,
     is_scrubbed: bool = True,
     on_open: Callable[[RealWorld], None] = lambda _: None,
+    is_private: bool = False,
 ) -> AsyncIterator[World]:
-    """Open the real world. See `ha.world.real`, and for `is_scrubbed` `ha.world.real.scrubbing`."""
+    """Open the real world. See `ha.world.real`, and for `is_scrubbed` and `is_private` `ha.world.real.scrubbing`."""
     assert directory is not None, "disks and logs need a directory"
     preload = [program.partition(":")[0] for program in sorted(programs)]
     keys: list[bytes] = []
-    with scrubbed(directory, keys) if is_scrubbed else nullcontext():
+    with scrubbed(directory, keys, is_private=is_private) if is_scrubbed else nullcontext():
         async with open_world(
             nodes=nodes, directory=directory, seed=seed, preload=preload, zygote=zygote, network=network
         ) as world:

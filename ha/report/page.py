@@ -375,7 +375,7 @@ def _inputs(inputs: InputRecord) -> Markup:
     missing = [f"{file}: {reason}" for file, reason in inputs.left_out.items()]
     title = f"{text.plural(len(inputs.files), 'file')} in inputs/" + (f", {len(missing)} not copied" if missing else "")
     return fragment(
-        el("p", "To repeat it without the original files, run ", el("code", "ha run repeat.yaml"), " there."),
+        el("p", "To repeat it, run ", el("code", "ha run repeat.yaml"), " there."),
         folded(title, el("pre", "\n".join([*inputs.files, *missing]))),
     )
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from os.path import exists  # noqa: TID251  (the user's files are outside of every world)
 from pathlib import Path
 from typing import TypeVar
 
@@ -24,7 +25,7 @@ from ha.spec.measures import MEASURES
 from ha.spec.model import Experiment, Scenario, ScenarioFile, Topology
 from ha.spec.override import fit_timings, without_tls
 from ha.spec.parameters import FIELD, Parameters, Values, require_applied, split_reference
-from ha.spec.problems import ROOT, Problems, SpecError, join_or, nearest
+from ha.spec.problems import ROOT, Problems, SpecError, join, join_or, nearest
 from ha.spec.systems import RULES, Rules, rules_of
 from ha.spec.verdict_benchmark import Verdicts
 from ha.spec.vocabulary import WorldName
@@ -186,6 +187,7 @@ class _FileLoader:
         if file is None:
             return None
         assert isinstance(root, parse.Mapping)
+        self._check_needs(file)
         if isinstance(file.topology, Topology):
             topology: Topology | None = self._complete(file.topology, root.entries["topology"].value, "topology")
         else:
@@ -217,6 +219,13 @@ class _FileLoader:
             branches=file.branches,
             mutant=file.mutant,
         )
+
+    def _check_needs(self, file: ScenarioFile) -> None:
+        for name, original in file.needs.items():
+            if not exists(self._path.parent / name):  # noqa: PTH110  (never raises)
+                message = "is missing; the run did not store it, because it may hold secrets or is too large"
+                allowed = f"a copy of {original!r} at this path; if no command reads it, delete this line"
+                self._problems.report(join("needs", name), message, allowed=allowed)
 
     def _check_combination(self, topology: Topology, experiment: Experiment, file: ScenarioFile) -> None:
         """Report in the file of the experiment what does not fit the topology."""

@@ -394,6 +394,13 @@ class ScenarioFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
         ),
     ] = []
     description: Annotated[str, Meta(description="A text for readers.")] = ""
+    needs: Annotated[
+        dict[str, str],
+        Meta(
+            description="Paths that must exist, relative to this file, each with the place of its original. A run "
+            "lists here what it did not copy."
+        ),
+    ] = {}
     saved_with: Annotated[
         dict[Literal["topology", "experiment"], dict[str, Text]],
         Meta(description="The values that parameters had when `ha` saved this file. Only reports use them."),

@@ -7,6 +7,7 @@ other.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from math import inf
 from typing import Any, TypeAlias
 
@@ -24,16 +25,18 @@ from ha.spec.types import fields_of, is_duration, unwrap
 from ha.spec.vocabulary import TimingsName
 
 _WIDTH = 110
-_WHOLE = ("topology", "experiment", "nodes", "roles", "files", "workloads", "faults", "steps")
+_WHOLE = ("needs", "topology", "experiment", "nodes", "roles", "files", "workloads", "faults", "steps")
 """Fields that always take several lines."""
 _Tree: TypeAlias = "str | float | list[_Tree] | dict[str, _Tree]"
 
 
-def dump(scenario: Scenario, *, comment: str = "") -> str:
+def dump(scenario: Scenario, *, comment: str = "", needs: Mapping[str, str] | None = None) -> str:
     """Return a Scenario file that loads as an equal scenario. `comment`: text for the top of the file."""
     fields: dict[str, _Tree] = {"apiVersion": API_VERSION, "kind": "Scenario", "name": scenario.name}
     optional = {"world": scenario.world, "seed": scenario.seed, "mutant": scenario.mutant}
     fields |= {name: value for name, value in optional.items() if value is not None}
+    if needs:
+        fields["needs"] = {**needs}
     if scenario.branches:
         fields["branches"] = [_struct(branch) for branch in scenario.branches]
     if scenario.parameters:

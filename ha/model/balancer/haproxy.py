@@ -35,6 +35,7 @@ from ha.model.balancer.checks import wait_healthy
 from ha.model.balancer.config import RETRIES, handshake_timeout_s
 from ha.model.balancer.config import Config as BalancerConfig
 from ha.spec.kubernetes.haproxy import HaproxyFile, escaped
+from ha.spec.kubernetes.haproxy_checks import HOST
 from ha.world import Address, Credentials, Host, external_source
 
 STATISTICS = "/stats;csv"
@@ -44,8 +45,6 @@ _POOL = "apiservers"
 _MAX_TIMEOUT = "24d"
 """The longest timeout that HAProxy accepts."""
 _RECHECK_MS = 100
-_HOST = "kubernetes"
-"""A name in every API server's certificate. HAProxy 3.3 and newer verify the certificate against a check's Host."""
 
 
 class Config(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -171,7 +170,7 @@ backend {_POOL}
     balance {balance}
     source {external_source(subnet)}
     option httpchk
-    http-check send meth GET uri {config.check_path} ver HTTP/1.1 hdr Host {_HOST} hdr User-Agent haproxy
+    http-check send meth GET uri {config.check_path} ver HTTP/1.1 hdr Host {HOST} hdr User-Agent haproxy
     http-check expect status 200
     default-server inter {up_interval_ms}ms fastinter {recheck_ms}ms downinter {interval_ms}ms fall {config.fall} \
 rise {config.rise}{reactions}

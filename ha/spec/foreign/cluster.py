@@ -12,7 +12,7 @@ from ha.spec.foreign import kind, kubeadm
 from ha.spec.foreign.draft import Draft
 from ha.spec.foreign.fields import api_group, child, items, text
 from ha.spec.foreign.settings import Setting
-from ha.spec.kubernetes.config_lines import Named, read_config, without_secrets
+from ha.spec.kubernetes.config_lines import Named, read_config
 from ha.spec.kubernetes.haproxy import HaproxyFile, read_haproxy
 from ha.spec.kubernetes.keepalived import KeepalivedFile, read_keepalived
 from ha.spec.parse import Node
@@ -28,7 +28,7 @@ _HAPROXY = re.compile(r"(?m)^[ \t]*(global|defaults|frontend|backend|listen)\s")
 def read_cluster(paths: Sequence[Path], directory: Path) -> Draft:
     """`directory`: where the topology will be. Raises SpecError."""
     draft = Draft()
-    texts = {path: without_secrets(read_config(path)) for path in paths}
+    texts = {path: read_config(path) for path in paths}
     configs = [path for path in texts if not _YAML.search(texts[path])]  # a ConfigMap may contain their sections
     routers = {path: read_keepalived(texts[path], str(path)) for path in configs if _KEEPALIVED.search(texts[path])}
     balancers = [path for path in configs if path not in routers and _HAPROXY.search(texts[path])]
@@ -54,7 +54,7 @@ def _unusable(path: Path, line: int, message: str, allowed: str = _ALLOWED) -> S
 def _add_haproxy(draft: Draft, path: Path, config: str, directory: Path) -> None:
     found = read_haproxy(config, str(path))
     draft.api_hosts = found.hosts
-    draft.assumptions.append(f"The API servers are those of {found.backend.setting} ({path}:{found.backend.line}).")
+    draft.assumptions.append(f"The API servers are those of the proxy at {path}:{found.backend.line}.")
     draft.set("load_balancer.config", relpath(path.resolve(), directory.resolve()))
     if draft.counts.setdefault("control-plane", len(found.servers)) != len(found.servers):
         draft.assumptions.append(f"The control planes are those of kind. {path} lists {len(found.servers)}.")

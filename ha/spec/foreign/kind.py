@@ -32,6 +32,14 @@ def topology(path: Path, cluster: Node) -> Node:
     )
 
 
+def stored_cluster(path: Path, cluster: Node) -> str:
+    """Return a file of kind with only the fields that `topology` uses. Raises SpecError."""
+    roles, _ = read_nodes(path, cluster)
+    name = valid_name(text(cluster, "name"), path)
+    nodes = "".join(f"  - role: {role}\n" for role in roles.elements())
+    return f"apiVersion: {API_GROUPS[0]}/v1alpha4\nkind: Cluster\nname: {name}\nnodes:\n{nodes}"
+
+
 def read_nodes(path: Path, cluster: Node) -> tuple[Counter[str], list[str]]:
     """Return the number of nodes by role, and the names of the other fields. Raises SpecError."""
     assert isinstance(cluster, Mapping)

@@ -63,7 +63,8 @@ _FLAG_FIELDS = {
     _SCHEDULER: "control_plane.extra_args.kube-scheduler",
 }
 _NUMBER = r"(?:[0-9]{1,15}(?:\.[0-9]+)?|\.[0-9]+)"
-_PLAIN = re.compile(rf"[A-Za-z]+|-?{_NUMBER}|(?:{_NUMBER}[a-z]{{1,2}})+")
+_WORDS = ("true", "false", "periodic", "revision", "basic", "extensive", "array", "map")
+_PLAIN = re.compile(rf"(?i:t|f|{'|'.join(_WORDS)})|-?{_NUMBER}|(?:{_NUMBER}(?:[num]?s|m|h))+")
 _REASONS = {
     f"{_CLUSTER}.kubernetesVersion": "--real runs the installed version",
     f"{_CLUSTER}.controlPlaneEndpoint": "ha chooses all addresses",
@@ -202,7 +203,7 @@ def _tuning_flags(draft: Draft, component: str) -> list[str]:
     for name, setting in draft.settings.below(component).items():
         if re.fullmatch(r"[-a-z0-9]+", name) and re.fullmatch(_TUNING[component], name):
             if not _PLAIN.fullmatch(setting.text):
-                raise setting.error("a number, a duration or a word")
+                raise setting.error(f"a number, a duration, or one of {', '.join(_WORDS)}")
             flags.append(f"--{name}={setting.text}")
             draft.settings.take(setting.key)
     return flags

@@ -6,6 +6,7 @@ knows is never lost silently. Values are not listed, because they may be secrets
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -14,6 +15,8 @@ from ha.spec.foreign.fields import text
 from ha.spec.parse import Mapping, Node, Scalar, Sequence
 from ha.spec.problems import Problem, SpecError
 
+_AFTER_NAME = re.compile(r"[^][\w./-].*", re.DOTALL)
+"""A value may have slipped into a key, as in ``name: token=abc``."""
 _NAMED_LISTS = ("extraArgs", "kubeletExtraArgs", "extraEnvs")
 """v1beta3 has mappings here, v1beta4 has lists of names and values."""
 
@@ -31,7 +34,8 @@ class Setting(NamedTuple):
         return text(self.value).strip()
 
     def problem(self, message: str, allowed: str = "") -> Problem:
-        return Problem(file=str(self.file), line=self.line, field=self.key, message=message, allowed=allowed)
+        name = _AFTER_NAME.sub("", self.key)
+        return Problem(file=str(self.file), line=self.line, field=name, message=message, allowed=allowed)
 
     def error(self, allowed: str) -> SpecError:
         return SpecError([self.problem(f"found {self.value}", allowed)])

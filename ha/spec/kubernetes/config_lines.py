@@ -1,9 +1,14 @@
-"""The lines of a configuration of HAProxy or keepalived."""
+"""The lines of a configuration of HAProxy or keepalived.
+
+People share runs, and any line of these files may hold a password. So each reader writes the settings that it applies
+into a new text, and the topology keeps only that. A run and its repetition both read this stored text. Each setting
+stays on its line, and comments name what was left out, so notes still point into the user's file.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,10 +17,9 @@ from msgspec.structs import replace
 from ha.spec import parse
 from ha.spec.problems import ROOT, Problem, SpecError, nearest
 
-_SECRET = re.compile(
-    r"""((?:stats[ \t]+auth|password|auth_pass|(?i:bearer|basic))\\?[ \t]+)(?:"[^"\n]*"|'[^'\n]*'|[^\s"'{}\\]+)"""
-)
-_FRONT_FIELD = re.compile(rb"(?m)^( *)(load_balancer|virtual_ip):.*(\n(\1 .*|[ \r]*(#.*)?$))*")
+HIDDEN = "hidden"
+"""Stands for text of the user that is not stored."""
+_LEFT_OUT = "# ha left out: "
 
 
 class Named(NamedTuple):
@@ -34,8 +38,14 @@ class Line(NamedTuple):
     def text(self) -> str:
         return " ".join(self.words)
 
-    def named(self, words: int = 2) -> Named:
-        return Named(self.number, "".join(filter(str.isprintable, " ".join(self.words[:words])))[:60])
+    def named(self) -> Named:
+        """Name an applied line by its first two words."""
+        return Named(self.number, " ".join(self.words[:2]))
+
+    def named_by(self, keywords: Collection[str]) -> Named:
+        """Name any line by the keyword of one or two words with which it begins."""
+        names = (" ".join(self.words[:2]), self.words[0])
+        return Named(self.number, next((name for name in names if name in keywords), "another setting"))
 
     def error(self, message: str, allowed: str = "", near: str = "") -> SpecError:
         found = Problem(file=self.file, field=ROOT, line=self.number, message=message, allowed=allowed, nearest=near)
@@ -63,11 +73,15 @@ def read_config(path: Path) -> str:
     return re.sub(r"\r\n?", "\n", text).rstrip() + "\n"
 
 
-def without_secrets(config: str) -> str:
-    """Return the text that a run may store."""
-    return _SECRET.sub(r"\1hidden", config)
+def stored_text(applied: Mapping[int, str], left_out: Iterable[Named]) -> str:
+    """Return the text that a run stores. `applied`: its lines by their numbers."""
+    lines = dict(applied)
+    for number, setting in left_out:
+        lines[number] = f"{lines.get(number, '')}  {_LEFT_OUT}{setting}"
+    return "".join(lines.get(number, "").strip() + "\n" for number in range(1, max(lines) + 1))
 
 
-def without_inline_secrets(file: bytes) -> bytes:
-    """Return a YAML file without the passwords in its inline configurations. All other bytes stay."""
-    return _FRONT_FIELD.sub(lambda field: without_secrets(field[0].decode("latin-1")).encode("latin-1"), file)
+def left_out_earlier(text: str) -> Iterator[Named]:
+    """Yield the settings that `stored_text` has named."""
+    for number, line in enumerate(text.split("\n"), 1):
+        yield from (Named(number, setting.strip()) for setting in line.split(_LEFT_OUT)[1:] if setting.isprintable())

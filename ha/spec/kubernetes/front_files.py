@@ -1,6 +1,7 @@
 """The user's own haproxy.cfg and keepalived.conf in a topology.
 
-Loading replaces each path by the text of its file. So a stored run or a running cluster needs no other file.
+Loading replaces each path by the applied settings of its file. So a stored run or a running cluster needs no other
+file, and holds nothing else of these.
 """
 
 from __future__ import annotations
@@ -11,9 +12,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from ha.spec.kubernetes.config_lines import Named, read_config, without_secrets
-from ha.spec.kubernetes.haproxy import HaproxyFile, read_haproxy
-from ha.spec.kubernetes.keepalived import KeepalivedFile, read_keepalived
+from ha.spec.kubernetes.config_lines import Named, read_config
+from ha.spec.kubernetes.haproxy import HaproxyFile, read_haproxy, stored_haproxy
+from ha.spec.kubernetes.keepalived import KeepalivedFile, read_keepalived, stored_keepalived
 from ha.spec.model import Topology
 from ha.spec.problems import Report, SpecError
 from ha.spec.timings import nearest_preset, own_values
@@ -27,24 +28,24 @@ def with_front_files(topology: Topology, file: Path, report: Report) -> Topology
     """Return the topology with the texts of its configurations. `file`: the one that refers to them."""
     passwords: set[frozenset[str]] = set()
 
-    def load(value: str | None, field: str, read: Callable[[str, str], object]) -> str | None:
+    def load(value: str | None, field: str, store: Callable[[str, str], str]) -> str | None:
         if value is None:
             return None
         try:
             text, name = (value, "line") if "\n" in value else (read_config(file.parent / value), value)
-            read(without_secrets(text), name)
+            stored = store(text, name)
             if found := _PASSWORD.findall(text):
                 passwords.add(frozenset(found))
         except SpecError as error:
             report(field, str(error))
             return None
-        return without_secrets(text)
+        return stored
 
     balancer, vip = topology.load_balancer, topology.virtual_ip
-    peers = [load(one, f"virtual_ip.peer_configs[{i}]", read_keepalived) for i, one in enumerate(vip.peer_configs)]
-    balancer = replace(balancer, config=load(balancer.config, "load_balancer.config", read_haproxy))
+    peers = [load(one, f"virtual_ip.peer_configs[{i}]", stored_keepalived) for i, one in enumerate(vip.peer_configs)]
+    balancer = replace(balancer, config=load(balancer.config, "load_balancer.config", stored_haproxy))
     vip = replace(
-        vip, config=load(vip.config, "virtual_ip.config", read_keepalived), peer_configs=list(filter(None, peers))
+        vip, config=load(vip.config, "virtual_ip.config", stored_keepalived), peer_configs=list(filter(None, peers))
     )
     topology = replace(topology, load_balancer=balancer, virtual_ip=vip)
     files = keepalived_files(topology)
@@ -116,5 +117,9 @@ def _unapplied(field: str, file: HaproxyFile | KeepalivedFile, engine: str) -> I
 
 
 def _list(settings: Sequence[Named]) -> str:
-    first = {one.setting: one for one in reversed(settings)}
-    return ", ".join(f"{setting} (line {line})" for line, setting in sorted(first.values()))
+    numbers: dict[str, list[str]] = {}
+    for line, setting in sorted(settings):
+        numbers.setdefault(setting, []).append(str(line))
+    return ", ".join(
+        f"{name} ({'lines' if lines[1:] else 'line'} {', '.join(lines)})" for name, lines in numbers.items()
+    )

@@ -7,7 +7,7 @@ values are HAProxy's defaults. `ha.spec.kubernetes.haproxy_keywords` decides how
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Literal
@@ -15,7 +15,8 @@ from typing import Literal
 import msgspec
 
 from ha.spec.kubernetes import haproxy_keywords as keywords
-from ha.spec.kubernetes.config_lines import Line, Named
+from ha.spec.kubernetes.config_lines import HIDDEN, Line, Named, left_out_earlier, stored_text
+from ha.spec.kubernetes.haproxy_checks import reduced_check, with_our_host
 
 _PART = r"""\\x[0-9a-fA-F]{2}|\\.?|"(?:\\.|[^"\\])*"|'[^']*'"""
 _WORD = re.compile(rf"""(?:{_PART}|[^\s"'\\#])+|#.*|["']""")
@@ -105,8 +106,20 @@ class HaproxyFile(msgspec.Struct, kw_only=True):
 @dataclass(eq=False)
 class _Section:
     head: Line
-    defaults: list[Line]
+    parent: _Section | None
+    """The ``defaults`` from which it inherits."""
     lines: list[Line] = field(default_factory=list)
+
+    @property
+    def ancestors(self) -> Iterator[_Section]:
+        section = self
+        while section.parent is not None:
+            section = section.parent
+            yield section
+
+    @property
+    def defaults(self) -> list[Line]:
+        return [line for section in reversed(list(self.ancestors)) for line in section.lines]
 
     @property
     def kind(self) -> str:
@@ -122,6 +135,16 @@ class _Section:
 
 def read_haproxy(text: str, file: str = "haproxy.cfg") -> HaproxyFile:
     """Raises SpecError."""
+    return _read(text, file).result
+
+
+def stored_haproxy(text: str, file: str = "haproxy.cfg") -> str:
+    """Return a file with the same effect, and only the applied settings. Raises SpecError."""
+    reader = _read(text, file)
+    return stored_text({number: escaped(words) for number, words in reader.stored.items()}, reader.result.left_out)
+
+
+def _read(text: str, file: str) -> _Reader:
     sections = _sections(text, file)
     front, back = _api_proxy(sections, file)
     _require_pass_through(front, back)
@@ -129,16 +152,50 @@ def read_haproxy(text: str, file: str = "haproxy.cfg") -> HaproxyFile:
     reader.add("global", [line for one in sections if one.kind == "global" for line in one.lines])
     for one in dict.fromkeys((front, back)):
         kind = "listen" if front is back else "frontend" if one is front else "backend"
+        reader.stored |= _stored_heads(one, kind)
         for name, lines in (("defaults", one.defaults), (kind, one.lines)):
             for line in reader.add(name, lines):
                 if one is (front if line.words[:2] == ["timeout", "client"] else back):
                     reader.apply(line)
     reader.add_servers(back)
+    reader.stored |= {section.head.number: ["global"] for section in sections if section.kind == "global"}
+    if front is not back:
+        reference = next(line for line in front.find("default_backend", "use_backend") if _target(line) == back.name)
+        reader.stored[reference.number] = ["default_backend", "api"]
     result = reader.result
     others = [one for one in sections if one not in (front, back) and one.kind not in ("global", "defaults")]
-    result.left_out = sorted({*result.left_out, *(one.head.named() for one in others)})
+    result.left_out += [section.head.named_by(keywords.SECTIONS) for section in others]
+    result.left_out = sorted({*result.left_out, *left_out_earlier(text)})
     result.unmodelled = sorted(set(result.unmodelled))
-    return result
+    return reader
+
+
+def _stored_heads(proxy: _Section, kind: str) -> dict[int, list[str]]:
+    """Return the first lines of a proxy and of its defaults, with our names."""
+    heads = {}
+    for section in (proxy, *proxy.ancestors):
+        words = [kind, "api"] if section is proxy else ["defaults", f"line-{section.head.number}"]
+        if section.parent is not None:
+            words += ["from", f"line-{section.parent.head.number}"]
+        heads[section.head.number] = words
+    return heads
+
+
+def _stored_words(line: Line) -> list[str]:
+    if not keywords.UNCHECKED.match(line.text):
+        return line.words
+    return [line.words[0], *(word if keywords.UNCHECKED_WORD.fullmatch(word) else HIDDEN for word in line.words[1:])]
+
+
+def _stored_options(options: Iterable[Line]) -> Iterator[str]:
+    for option in options:
+        name = option.words[0]
+        if name in keywords.SERVER_MODELLED or name in keywords.SERVER_REAL or option.text == "verify none":
+            yield from option.words
+        elif name == "verify":
+            yield from (name, "required")
+        elif name == "ca-file":
+            yield from (name, HIDDEN)
 
 
 def escaped(words: list[str]) -> str:
@@ -166,7 +223,7 @@ def _sections(text: str, file: str) -> list[_Section]:
         if first.startswith("."):
             raise line.error(f"found {first!r}", "a file without conditional blocks")
         if first in keywords.SECTIONS:
-            sections.append(_Section(line, _inherited(line, sections)))
+            sections.append(_Section(line, _parent(line, sections)))
         elif sections:
             sections[-1].lines.append(line)
         else:
@@ -174,14 +231,14 @@ def _sections(text: str, file: str) -> list[_Section]:
     return sections
 
 
-def _inherited(head: Line, earlier: list[_Section]) -> list[Line]:
+def _parent(head: Line, earlier: list[_Section]) -> _Section | None:
     defaults = [one for one in earlier if one.kind == "defaults"]
     if head.words[-2:-1] == ["from"]:
         if not (defaults := [one for one in defaults if one.name == head.words[-1]]):
             raise head.error(f"no defaults named {head.words[-1]!r} before this line")
     elif head.words[0] == "defaults":
-        return []
-    return [*defaults[-1].defaults, *defaults[-1].lines] if defaults else []
+        return None
+    return defaults[-1] if defaults else None
 
 
 def _api_proxy(sections: list[_Section], file: str) -> tuple[_Section, _Section]:
@@ -197,7 +254,7 @@ def _api_proxy(sections: list[_Section], file: str) -> tuple[_Section, _Section]
     pairs = [(one, one) for one in sections if one.kind == "listen"]
     for front in (one for one in sections if one.kind in ("frontend", "listen")):
         for line in [*front.find("default_backend")[-1:], *front.find("use_backend")]:
-            if (name := "".join(line.words[1:2])) in backends:
+            if (name := _target(line)) in backends:
                 pairs.append((front, backends[name]))
             elif "%" not in name:
                 raise line.unknown("backend", name, backends)
@@ -206,6 +263,10 @@ def _api_proxy(sections: list[_Section], file: str) -> tuple[_Section, _Section]
         allowed = "a frontend and its backend, or a listen section, with port 6443 or 'api' in its name"
         raise Line(file, 1, []).error("found no proxy for the API servers", allowed)
     return max(pairs, key=evidence)
+
+
+def _target(reference: Line) -> str:
+    return "".join(reference.words[1:2])
 
 
 def _require_pass_through(front: _Section, back: _Section) -> None:
@@ -247,9 +308,19 @@ def _template_size(line: Line) -> int:
     raise line.error(f"found {line.words[2]!r}", "1 to 50 servers, such as 3 or 1-3")
 
 
+def _reduced(line: Line) -> Line:
+    """Remove the addresses and the free text from a line that is needed otherwise."""
+    if line.words[0] == "stick-table":
+        pairs = [pair for pair in pairwise(line.words) if pair[0] in ("type", "size", "expire")]
+        return line._replace(words=["stick-table", *(word for pair in pairs for word in pair)])
+    return line._replace(words=reduced_check(line.words))
+
+
 class _Reader:
     def __init__(self, back: _Section) -> None:
-        self.result = HaproxyFile(backend=back.head.named())
+        self.result = HaproxyFile(backend=back.head.named_by(keywords.SECTIONS))
+        self.stored: dict[int, list[str]] = {}
+        """The words that a run stores, by the number of their line."""
         self._expects_401 = any(line.text == "http-check expect status 401" for line in back.find("http-check"))
         self._check = "tcp-check"
         self._check_line = 0
@@ -260,25 +331,28 @@ class _Reader:
     def add(self, kind: str, lines: list[Line]) -> list[Line]:
         """Add a section for the real HAProxy. Returns the lines that the model applies."""
         kept: list[Line] = []
-        for line in map(self._without_targets, map(self._without_401, lines)):
+        for written in map(self._without_401, lines):
+            line = _reduced(written)
             if kind != "global":
                 _validate(line)
             elif line.words[0] in keywords.OF_PROXIES - keywords.ALSO_GLOBAL:
                 raise line.error(f"found {line.words[0]!r} in global", "in defaults, or in a proxy")
             if line.words[0] in ("server", "default-server", "server-template"):
                 continue
-            if keywords.EXPRESSION.search(line.text):
-                self.result.left_out.append(line.named())
-            elif keywords.MODELLED.fullmatch(line.text) or keywords.NEUTRAL.fullmatch(line.text):
+            is_modelled = keywords.MODELLED.fullmatch(line.text) or keywords.NEUTRAL.fullmatch(line.text)
+            name = line.named_by(keywords.NAMES)
+            if (is_modelled or keywords.REAL.fullmatch(line.text)) and not keywords.EXPRESSION.search(line.text):
                 kept.append(line)
-            elif keywords.REAL.fullmatch(line.text):
-                kept.append(line)
-                self.result.unmodelled.append(line.named())
+                self.stored[line.number] = _stored_words(line)
+                if not is_modelled:
+                    self.result.unmodelled.append(line._replace(words=_stored_words(line)).named())
+                if line.words != with_our_host(written.words):
+                    self.result.left_out.append(Named(line.number, f"some arguments of {name.setting}"))
             elif not keywords.REPLACED.fullmatch(line.text):
-                self.result.left_out.append(line.named(1 if kind == "global" else 2))
+                self.result.left_out.append(name)
         self.result.sections.append((kind, [line.words for line in kept]))
         self.result.line_numbers |= {escaped(line.words): line.number for line in kept}
-        return [line for line in kept if keywords.MODELLED.fullmatch(line.text) or line.text.startswith("http-check s")]
+        return [line for line in kept if keywords.MODELLED.fullmatch(line.text)]
 
     def _without_401(self, line: Line) -> Line:
         """Adapt a check for API servers that refuse anonymous requests. Like that refusal, /version needs no etcd."""
@@ -288,24 +362,6 @@ class _Reader:
         if self._expects_401 and line.words[:2] in (["option", "httpchk"], ["http-check", "send"]):
             return line._replace(words=["/version" if word.startswith("/") else word for word in line.words])
         return line
-
-    def _without_targets(self, line: Line) -> Line:
-        """Remove the addresses and the credentials from a line that is needed otherwise."""
-        words = line.words
-        match words:
-            case ["http-check" | "tcp-check", "connect", *options]:
-                words = [*words[:2], *(word for word in options if word in ("default", "ssl", "linger"))]
-            case ["option", "httpchk", _, _, version, *_] if "\n" in version:
-                words = words[:4]
-            case ["http-check", "send", *_] if "authorization" in line.text.lower():
-                at = next(i for i, word in enumerate(words) if "authorization" in word.lower())
-                words = [*words[: at - 1], *words[at + 2 :]] if words[at - 1] == "hdr" else words
-            case ["stick-table", *options]:
-                pairs = [pair for pair in pairwise(options) if pair[0] in ("type", "size", "expire")]
-                words = [words[0], *(word for pair in pairs for word in pair)]
-        if words != line.words:
-            self.result.left_out.append(Named(line.number, f"some arguments of {line.named().setting}"))
-        return line._replace(words=words)
 
     def apply(self, line: Line) -> None:
         result = self.result
@@ -356,20 +412,31 @@ class _Reader:
             start = {"default-server": 1, "server": 3, "server-template": 4}[line.words[0]]
             if len(line.words) < start:
                 raise line.error(f"found {line.text!r}", "a name and an address")
-            options = defaults | _options(line, start)
+            written = _options(line, start)
+            options = defaults | written
             given = {one.words[0]: one for one in options.values()}
             if start == 1:
                 defaults = options
+                self.stored[line.number] = ["default-server", *_stored_options(written.values())]
             elif "disabled" in given or "bootstrap" in line.words[1]:  # OpenShift's machine for the installation
-                self.result.left_out.append(line.named())
+                self.result.left_out.append(line.named_by(keywords.NAMES))
             else:
                 servers += [self._server(line, given)] * (_template_size(line) if start == 4 else 1)
+                self._store_server(line, written, given)
                 self.result.hosts.append(re.sub(r"^\w+@|:[0-9]+$|[][]", "", line.words[start - 1]))
                 self.result.line_numbers.setdefault(escaped(servers[-1].options), line.number)
                 if servers[-1].weight and len({one.weight for one in servers} - {0}) > 1:
                     self.result.unmodelled.append(Named(line.number, "unequal weights"))
         if not servers:
             raise back.head.error(f"{back.head.text!r} has no server", "a server line for each API server")
+
+    def _store_server(self, line: Line, written: dict[str, Line], given: dict[str, Line]) -> None:
+        """`written`: the options in this line. `given`: all options, as `_server` has left them."""
+        if "port" in given and "check-ssl" in given:
+            written = written | {"check-ssl": given["check-ssl"]}
+        size = line.words[2:3] if line.words[0] == "server-template" else []
+        head = [line.words[0], f"line-{line.number}", *size, f"{HIDDEN}:6443"]
+        self.stored[line.number] = [*head, *_stored_options(written.values())]
 
     def _server(self, line: Line, given: dict[str, Line]) -> Server:
         def seconds(name: str, default_s: float) -> float:
@@ -391,7 +458,7 @@ class _Reader:
             if name in keywords.SERVER_REAL or name in keywords.SERVER_MODELLED:
                 options += option.words
             elif name not in keywords.SERVER_REPLACED:
-                self.result.left_out.append(option.named(1))
+                self.result.left_out.append(option.named_by(keywords.SERVER_OPTIONS))
         inter_s = seconds("inter", 2.0)
         return Server(
             options=options,

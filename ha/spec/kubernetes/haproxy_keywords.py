@@ -26,6 +26,21 @@ OF_PROXIES = frozenset(
     tcp-response timeout transparent unique-id-format unique-id-header use-server use_backend""".split()
 )
 ALSO_GLOBAL = frozenset(["description", "grace", "log", "log-tag", "maxconn", "no", "stats"])
+_OF_GLOBAL = """cluster-secret cpu-map external-check insecure-fork-wanted localpeer lua-load lua-prepend-path nbproc
+    nbthread node presetenv resetenv server-state-base server-state-file set-var setenv ssl-default-server-ciphers
+    ssl-default-server-ciphersuites ssl-default-server-options ssl-dh-param-file ssl-server-verify ulimit-n unsetenv"""
+_SECOND_WORDS = {
+    "option": "httpchk external-check prefer-last-server socket-stats transparent",
+    "http-check": "comment connect expect send",
+    "tcp-check": "comment connect expect send send-binary send-lf",
+    "tcp-request": "connection content session",
+    "external-check": "command path",
+}
+NAMES = frozenset(
+    {*SECTIONS, *OF_PROXIES, *_OF_GLOBAL.split()}
+    | {f"{first} {second}" for first, seconds in _SECOND_WORDS.items() for second in seconds.split()}
+)
+"""All that a note may quote from a line that is left out."""
 RENAMED = {
     "contimeout": ["timeout", "connect"],
     "clitimeout": ["timeout", "client"],
@@ -60,11 +75,18 @@ REAL = re.compile(
     r"|tune\.(bufsize|maxaccept|maxrewrite|(rcv|snd)buf\.(client|server)) [0-9]+|balance random(\([0-9]+\))?"
     r"|(no )?option ((cli|srv)?tcpka|abortonclose|independent-streams|nolinger|persist|tcp-smart-(accept|connect))"
     r"|hash-type [-a-z0-9 ]+|retry-on (none|conn-failure)|stick on src|stick-table( (type|size|expire) \w+| nopurge)+"
-    r"|(http|tcp)-check expect (! )?r?(status|string|binary) .+|tcp-check send(-binary)? .+|http-check send .+"
+    r"|(http|tcp)-check expect (! )?r?(status|string) .+|tcp-check send .+"
     r"|http-check (disable-on-404|send-state)",
     re.DOTALL,
 )
 """Only the real HAProxy applies them."""
+UNCHECKED = re.compile(r"mode|hash-type|stick-table|(no )?option redispatch")
+"""The applied lines, besides checks, whose patterns accept any word. HAProxy rejects a wrong one."""
+UNCHECKED_WORD = re.compile(
+    r"[-+]?[0-9]{1,10}[a-zKMG]{0,2}|option|redispatch|tcp|http|health|log|map-based|consistent|sdbm|djb2|wt6|crc32|none"
+    r"|avalanche|type|size|expire|ip|ipv4|ipv6|integer|string|binary"
+)
+"""The words that are stored of those lines."""
 
 SERVER_MODELLED = {
     **dict.fromkeys(["check", "no-check", "backup", "no-backup", "check-ssl", "no-check-ssl"], ""),

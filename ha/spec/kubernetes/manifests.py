@@ -42,6 +42,14 @@ class Manifest(NamedTuple):
         return Problem(file=self.file, line=self.line, field=str(self), message=message)
 
 
+class RejectedManifestError(SpecError):
+    """The API server's `reason` may quote any value. So the terminal shows it, and a run stores only `summary`."""
+
+    def __init__(self, manifest: Manifest, reason: str) -> None:
+        super().__init__([manifest.problem(f"the API server rejected it: {reason}")])
+        self.summary = str(manifest.problem("the API server rejected it; the output of the command has the reason"))
+
+
 def read_manifests(paths: Sequence[str]) -> list[Manifest]:
     """Return the objects in files, and in the files of directories, in order. Raises SpecError with all problems."""
     manifests: list[Manifest] = []

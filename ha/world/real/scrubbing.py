@@ -4,6 +4,9 @@ A file on a disk is deleted only if a secret is found in it, and `DELETED` names
 the cluster's, because those files are the user's. The search misses a secret in an archive other than gzip. Rejected:
 deleting every binary file, which loses snapshots and the data that explains a failure.
 
+No search can recognise the user's secrets. So if the cluster got *private* files, such as manifests, the rule is the
+opposite: only the configurations that ha generates remain, and the text that steps wrote into ``$SHARED``.
+
 A killed ha cannot clean up. So a shell in another session waits on a pipe, and runs this module if the pipe closes
 without a line. Rejected: disks outside the run directory, because ``--out`` chooses the file system under test.
 """
@@ -29,14 +32,17 @@ from ha.world.real.power.files import CHUNK_BYTES, chunk_offsets
 DELETED = "disks/deleted.json"
 SHARED = "disks/steps/shared/"
 _TOKEN = re.compile(rb"(eyJ[\w-]{8,500})\.(eyJ[\w-]+)\.[\w-]+")
+_PRIVATE_KEY_IN_BASE64 = [b64encode(b" PRIVATE KEY-----"[shift : shift + 15]) for shift in range(3)]
+"""As in a kubeconfig. The encoding depends on the position, and so on the type of the key."""
 _SECRETS = (
     re.compile(rb"PRIVATE KEY-----.{40,8000}?-----END", re.DOTALL),
-    re.compile(rb"LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0t[\w+/=]+"),  # the same in base64, as in a kubeconfig
+    *(re.compile(start + rb"[\w+/=]+(?:\s+[\w+/=]{40,})*") for start in _PRIVATE_KEY_IN_BASE64),
     _TOKEN,
     re.compile(rb"ZXlKaGJHY2lP[\w+/=]+"),  # the same in base64, as in a Secret
 )
 _ENCODED = re.compile(rb"[\w+/=][\w+/=-]{19,}")
 _CREDENTIALS = re.compile(r"(\.key|\.conf|\.pem|kubeconfig|/token)$")
+_GENERATED = re.compile(r"disks/[^/]+/(load-balancer/haproxy\.cfg|[^/]+/keepalived\.conf)")
 _P256_PREFIX, _P256_POINT_BYTES = bytes.fromhex("3059301306072a8648ce3d020106082a8648ce3d030107034200"), 65
 """A public key in DER is this prefix and the point. Our private keys end with the point."""
 _SECRET_BYTES_MAX = 8 << 10
@@ -47,7 +53,7 @@ import sys
 sys.modules["ha"] = sys.modules["ha.world.real"] = package = type(sys)("ha.world.real")
 package.__path__ = [sys.argv[1]]
 from ha.world.real.scrubbing import scrub_after_kill
-scrub_after_kill(sys.argv[2])
+scrub_after_kill(sys.argv[2], is_private=sys.argv[3] == "True")
 """
 """It skips the packages above this module, whose imports take far longer than the work. An upload may follow soon."""
 
@@ -67,11 +73,12 @@ def read_keys(directory: Path) -> list[bytes]:
     return [file.read_bytes() for file in directory.glob("pki/**/*.key") if _is_readable(file)]
 
 
-def scrub(directory: Path, keys: Sequence[bytes] = ()) -> None:
+def scrub(directory: Path, keys: Sequence[bytes] = (), *, is_private: bool = False) -> None:
     """`keys`: those that have left ``pki/`` already. Follows no link. Raises OSError."""
     keys = [*keys, *read_keys(directory)]
     remove_tree(directory / "pki")
-    if os.environ.get("HA_KEEP_DISKS") != "1" and (deleted := sorted(_scrub_disks(directory, keys))):
+    keeps_disks = os.environ.get("HA_KEEP_DISKS") == "1"
+    if not keeps_disks and (deleted := sorted(_scrub_disks(directory, keys, is_private=is_private))):
         (directory / DELETED).write_text(json.dumps(deleted, indent=2), encoding="ascii")
     for log in walk_files(directory / "logs"):
         if _is_readable(log) and has_secret(data := log.read_bytes()):
@@ -82,17 +89,25 @@ def _is_readable(file: Path) -> bool:
     return not file.is_symlink() and file.is_file() and os.access(file, os.R_OK)
 
 
-def _scrub_disks(directory: Path, keys: Sequence[bytes]) -> Iterator[str]:
+def _scrub_disks(directory: Path, keys: Sequence[bytes], *, is_private: bool) -> Iterator[str]:
     """Delete the files with secrets, and yield their names."""
     marks = [mark for key in keys for mark in _marks(key)]
     unlock_tree(directory / "disks")
     for file in filter(_is_readable, walk_files(directory / "disks")):
         name = str(file.relative_to(directory))
-        if any(_has_ours(data, marks) if name.startswith(SHARED) else has_secret(data) for data in _contents(file)):
+        has_key = (_has_ours(data, marks) if name.startswith(SHARED) else has_secret(data) for data in _contents(file))
+        if (is_private and not _is_known(file, name)) or any(has_key):
             file.unlink()
             yield name
         elif file.match("etcd/data/member/wal/*") and os.access(file, os.W_OK):
             _free_reserve(file)
+
+
+def _is_known(file: Path, name: str) -> bool:
+    """Whether a file remains although the cluster got private files."""
+    if name.startswith(SHARED):
+        return not any(b"\0" in data or has_secret(data) for data in _contents(file))
+    return bool(_GENERATED.fullmatch(name))
 
 
 def _marks(key: bytes) -> Iterator[bytes]:
@@ -136,17 +151,21 @@ def _free_reserve(file: Path) -> None:
         stream.truncate(size_bytes)
 
 
-def deletion_notes(directory: Path) -> Iterator[str]:
+def deletion_notes(directory: Path, *, is_private: bool = False) -> Iterator[str]:
     """Name the deleted files, except the credentials that the components had."""
     deleted = json.loads((directory / DELETED).read_bytes()) if (directory / DELETED).is_file() else []
-    if names := [name for name in deleted if name.startswith(SHARED) or not _CREDENTIALS.search(name)]:
+    if is_private and deleted:
+        listed = ", ".join(["the data of the nodes", *(name for name in deleted if name.startswith(SHARED))])
+        yield f"Deleted, because secrets from your files may be in it: {listed}. HA_KEEP_DISKS=1 keeps such files."
+    elif names := [name for name in deleted if name.startswith(SHARED) or not _CREDENTIALS.search(name)]:
         yield f"Deleted, because of a key or token in it: {', '.join(names)}. HA_KEEP_DISKS=1 keeps such files."
 
 
 @contextmanager
-def scrubbed(directory: Path, keys: Sequence[bytes] = ()) -> Iterator[None]:
+def scrubbed(directory: Path, keys: Sequence[bytes] = (), *, is_private: bool = False) -> Iterator[None]:
     """Call `scrub` after the block, or when this process is killed. The block may add to `keys`."""
-    command = [sys.executable, "-ISc", _AFTER_KILL, str(Path(__file__).parent), str(directory.resolve())]
+    arguments = [Path(__file__).parent, directory.resolve(), is_private]
+    command = [sys.executable, "-ISc", _AFTER_KILL, *map(str, arguments)]
     with subprocess.Popen(  # noqa: S603  (our own interpreter and module)
         ["/bin/sh", "-c", 'trap "" HUP INT TERM; read -r line || exec "$@"', "ha-scrub", *command],
         stdin=subprocess.PIPE,
@@ -155,13 +174,13 @@ def scrubbed(directory: Path, keys: Sequence[bytes] = ()) -> Iterator[None]:
         try:
             yield
         finally:
-            scrub(directory, keys)
+            scrub(directory, keys, is_private=is_private)
             guard.communicate(b"\n")
 
 
-def scrub_after_kill(directory: str) -> None:
+def scrub_after_kill(directory: str, *, is_private: bool = False) -> None:
     """First wait for the processes of the run, which the kernel is killing. Each has its log open."""
     deadline_s = time.monotonic() + _EXIT_S
     while time.monotonic() < deadline_s and any(file.startswith(f"{directory}/logs/") for file in open_files()):
         time.sleep(_POLL_S)
-    scrub(Path(directory))
+    scrub(Path(directory), is_private=is_private)

@@ -96,15 +96,23 @@ def _programs_of_faults(system: SystemSpec) -> Iterator[tuple[str, Path]]:
                 yield f"commands.{name}.{field}", Path(system.here, program)
 
 
-def expanded_texts(system: SystemSpec) -> Iterator[str]:
-    """Yield the arguments, variables, files and shell commands of each node."""
-    scripts = [text for one in system.commands.values() for text in (one.run, one.undo) if text]
-    for _, words, _ in _commands(system):
-        yield from (word.replace(_UNKNOWN, "_") for word in words)
+def expanded_arguments(system: SystemSpec) -> Iterator[list[str]]:
+    """Yield the variables of each node as ``NAME=value``, and then the words of each command."""
     for node, role in system.node_roles.items():
-        scope = Scope(system, node, dict.fromkeys(system.node_roles, "_"), "_")
-        texts = [*system.roles[role].env.values(), *system.roles[role].files.values(), *scripts]
-        yield from (expand(text, scope) for text in texts)
+        yield [f"{name}={_expand_before_run(value, system, node)}" for name, value in system.roles[role].env.items()]
+    for _, words, _ in _commands(system):
+        yield [word.replace(_UNKNOWN, "_") for word in words]
+
+
+def expanded_texts(system: SystemSpec) -> Iterator[str]:
+    """Yield the files and shell commands of each node."""
+    scripts = [text for command in system.commands.values() for text in (command.run, command.undo) if text]
+    for node, role in system.node_roles.items():
+        yield from (_expand_before_run(text, system, node) for text in [*system.roles[role].files.values(), *scripts])
+
+
+def _expand_before_run(text: str, system: SystemSpec, node: str) -> str:
+    return expand(text, Scope(system, node, dict.fromkeys(system.node_roles, "_"), "_"))
 
 
 def named_programs(system: SystemSpec) -> Iterator[Path]:

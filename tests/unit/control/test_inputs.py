@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from ha.control.inputs import RunInputs
-from ha.experiment.user_files import BYTES_MAX
+from ha.experiment.user_files import BYTES_MAX, UserFiles
 from ha.experiment.user_programs import client_options, user_versions
 from ha.spec.load import load_scenario, scenario
 from ha.spec.override import override
@@ -36,11 +36,10 @@ NEEDED = {
     "app/server.py": "import sys\nsys.path.append(HERE / 'lib')\nimport raft\nopen(HERE / 'schema.sql')",
     "app/client.py": "import json, trio\nfrom wire import frames",
     "app/wire/frames.py": "from .codec import *",
-    **dict.fromkeys(["app/wire/__init__.py", "app/wire/codec.py", "app/lib/raft.py", "app/schema.sql"], ""),
-    **dict.fromkeys(
-        ["app/conf/server-1.conf", "app/conf/server-2.conf", "app/my probe.sh", "app/web/a", "repair.sh"], ""
-    ),
+    **dict.fromkeys(["app/wire/__init__.py", "app/wire/codec.py", "app/lib/raft.py"], ""),
+    **dict.fromkeys(["app/conf/server-1.conf", "app/conf/server-2.conf", "app/my probe.sh", "repair.sh"], ""),
 }
+NAMED = ["app/schema.sql", "app/web/a"]
 UNRELATED = ["app/notes.txt", "app/wire/unused.py", "app/conf/production.conf", "app/lib/other.py", "diary"]
 
 
@@ -48,20 +47,25 @@ UNRELATED = ["app/notes.txt", "app/wire/unused.py", "app/conf/production.conf", 
 def file(tmp_path: Path) -> Path:
     app = tmp_path / "my project/app"
     others = {"app/.env": "", "app/big": "", "app/tls.key": KEY, "app/s.yaml": SYSTEM.replace("ABSOLUTE", str(app))}
-    write_files(app.parent, NEEDED | dict.fromkeys(UNRELATED, "") | others)
+    write_files(app.parent, NEEDED | dict.fromkeys(NAMED + UNRELATED, "") | others)
     os.truncate(app / "big", BYTES_MAX + 1)
     (app / "start.sh").chmod(0o755)
     (app / "web/link").symlink_to(app.parent / "diary")
     return app / "s.yaml"
 
 
-def test_a_moved_directory_needs_no_original(file: Path, tmp_path: Path) -> None:
+def test_a_moved_directory_needs_only_the_files_that_it_lists(file: Path, tmp_path: Path) -> None:
     inputs = RunInputs([file], scenario(file))
     inputs.save(tmp_path / "run", 7)
     assert inputs.record.files == sorted([*NEEDED, "app/s.yaml"])
-    assert {Path(one).name for one in inputs.record.left_out} == {".env", "big", "tls.key", "link"}
+    missing = {".env", "big", "tls.key", "web", "schema.sql"}
+    assert {Path(name).name for name in inputs.record.left_out} == missing
     shutil.rmtree(file.parents[1])
     moved = (tmp_path / "run").rename(tmp_path / "moved")
+    with pytest.raises(SpecError) as refusal:
+        scenario(moved / "repeat.yaml")
+    assert {problem.field for problem in refusal.value.problems} == {f"needs.inputs/app/{name}" for name in missing}
+    write_files(moved / "inputs/app", {".env": "", "big/a": "", "tls.key": KEY, "web/a": "", "schema.sql": ""})
     again = scenario(moved / "repeat.yaml")
     assert (again.seed, again.topology.system.here) == (7, str(moved / "inputs/app"))
     assert "my project" not in repr(again)
@@ -94,3 +98,37 @@ def test_versions_are_found_without_starting_a_program(file: Path, tmp_path: Pat
     assert "sha256" in found["start.sh"]
     assert not file.with_name("start.sh.started").exists()
     assert client_options(topology) == {"w": "1", "password": "hidden"}
+
+
+@pytest.mark.parametrize(
+    ("script", "copied", "listed"),
+    [
+        ("cp /etc/kubernetes/admin.conf admin.conf; etcdctl snapshot save snapshot.db", "", ""),
+        ("OUT=/var/backups; cd $OUT; cp admin.conf $OUT/snapshot.db; rm $OUT/*", "", ""),
+        ('etcdctl snapshot save "$HERE/snapshot.db"', "", "snapshot.db"),
+        ("kubectl --kubeconfig=${HERE}/admin.conf get pods", "", "admin.conf"),
+        ('cd "$(dirname "$0")"\ncat <<END\n./admin.conf\nEND', "", "admin.conf"),
+        ('. "$HERE/passwords.sh"', "", "passwords.sh"),
+        ('cp "$HERE/tool" \\\r\n $HERE/passwords.sh /tmp', "", "tool passwords.sh"),
+        ("tar cf all.tar $HERE/backups $HERE/*.db", "", "backups snapshot.db"),
+        ("node --env-file $HERE/admin.conf", "", "admin.conf"),
+        ("python3 - < $HERE/admin.conf", "", "admin.conf"),
+        ("python3 - $HERE/admin.conf", "", "admin.conf"),
+        ("# $HERE/tool", "", ""),
+        ("if A=1 sudo timeout 5 $HERE/tool $HERE/admin.conf; then :; fi", "tool", "admin.conf"),
+        ('DIR="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"\necho "$($DIR/tool)"', "tool", ""),
+        ("bash -ec 'cd $HERE && python3 -u job.py'", "job.py", "admin.conf"),
+        ("SELF=$(realpath $0); DIR=$(dirname $SELF); cd $DIR >/dev/null; ./tool admin.conf", "tool", "admin.conf"),
+        ("node $HERE/job.js", "job.js", "admin.conf"),
+        ('exec "${0%/*}"/tool', "tool", ""),
+    ],
+)
+def test_a_script_adds_only_what_it_runs(tmp_path: Path, script: str, copied: str, listed: str) -> None:
+    data = dict.fromkeys(["admin.conf", "snapshot.db", "passwords.sh", "backups/old"], "")
+    write_files(tmp_path, data | {"main.sh": script, "tool": "#!/bin/sh", "job.py": "open('admin.conf')"})
+    write_files(tmp_path, {"job.js": "read(path.join(__dirname, 'admin.conf'))"})
+    files = UserFiles()
+    files.add_script('sh "$HERE/main.sh"', tmp_path)
+    files.follow()
+    assert {file.name for file in files.contents} == {"main.sh", *copied.split()}
+    assert {file.name for file in files.missing} == set(listed.split())

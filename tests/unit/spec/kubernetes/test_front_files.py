@@ -17,7 +17,7 @@ from ha.compare.report.yearly import yearly
 from ha.control.run_directory import copy_inputs
 from ha.model.balancer import Config, haproxy, keepalived, vrrp
 from ha.spec.kubernetes.front_files import front_notes, keepalived_files
-from ha.spec.kubernetes.haproxy import read_haproxy
+from ha.spec.kubernetes.haproxy import read_haproxy, stored_haproxy
 from ha.spec.kubernetes.keepalived import Track, read_keepalived
 from ha.spec.load import load_topology, scenario
 from ha.spec.problems import SpecError
@@ -109,7 +109,7 @@ def test_haproxy_gets_the_settings_but_no_address_or_path() -> None:
     text = haproxy.configuration(Config(backends={"a": "127.1.9.2:6443"}, file=file), "127.1.9.9", "127.1.9.0/24")
     assert not _THEIRS.search(text)
     assert "server a 127.1.9.2:6443 inter 1s slowstart 5s check on-marked-down shutdown-sessions" in text
-    assert r"uri /readyz hdr Note a\x0ab\x20\x24C" in text
+    assert "http-check send meth GET uri /readyz\n" in text
     assert (file.servers[0].check, file.check_path, file.idle_timeout_s) == ("http", "/readyz", 30)
     assert {one.line for one in file.left_out} == {5, 6, 8, 10, 16, 23, 29, 30, 32, 33, 34, 35, 36}
 
@@ -303,3 +303,21 @@ def test_a_router_is_not_its_own_peer() -> None:
 
 def test_a_weight_that_cannot_change_the_priority_is_named() -> None:
     assert 23 in [one.line for one in read_keepalived(_KEEPALIVED.replace("150", "255")).left_out]
+
+
+@pytest.mark.parametrize(
+    ("written", "stored"),
+    [
+        ("option httpchk GET /readyz?verbose&exclude=etcd HTTP/1.0", None),
+        ("http-check expect ! rstatus ^5[0-9]{2}", None),
+        ("http-check expect status 200-299,403", None),
+        (r"http-check expect string [+]etcd\x20ok", None),
+        ("option httpchk GET /helthz", "option httpchk GET /hidden"),
+        ("http-check expect string okay", "http-check expect string hidden"),
+        ("http-check expect rstring ^(ok|healthy)", "http-check expect rstring ^(ok|hidden)"),
+    ],
+)
+def test_a_stored_check_is_as_right_or_as_wrong_as_the_original(written: str, stored: str | None) -> None:
+    text = stored_haproxy(f"listen api\n{written}\nserver a a:6443 check check-ssl\n")
+    assert read_haproxy(text).sections[-1][1] == [[word.replace(r"\x20", " ") for word in (stored or written).split()]]
+    assert bool(read_haproxy(text).left_out) == bool(stored)

@@ -2,14 +2,14 @@ import gzip
 import os
 import subprocess
 import sys
-from base64 import b64encode
+from base64 import b64encode, encodebytes
 from pathlib import Path
 
 import pytest
 
 from ha.experiment.output import Output
 from ha.world.real.folders import walk_files
-from ha.world.real.scrubbing import SHARED, deletion_notes, scrub
+from ha.world.real.scrubbing import SHARED, deletion_notes, mask_secrets, scrub
 
 BODY = "Ab3/" * 16
 KEY = "-----BEGIN {0}-----\n{1}\n{1}\n-----END {0}-----\n".format("PRIVATE KEY", BODY)
@@ -54,7 +54,26 @@ def test_a_deleted_archive_is_named_and_a_log_of_etcd_keeps_its_content(tmp_path
 
 
 def test_the_keys_are_removed_after_a_kill(tmp_path: Path) -> None:
-    write_files(tmp_path, {"pki/ca.key": KEY})
-    script = "from ha.world.real.scrubbing import *\nwith scrubbed(Path(sys.argv[1])): os._exit(0)"
+    write_files(tmp_path, {"pki/ca.key": KEY, "disks/n/etcd/journal": "a manifest"})
+    script = "from ha.world.real.scrubbing import *\nwith scrubbed(Path(sys.argv[1]), is_private=True): os._exit(0)"
     subprocess.run([sys.executable, "-c", script, tmp_path], stdout=subprocess.PIPE, check=True)  # the guard shares it
     assert not (tmp_path / "pki").exists()
+    assert not (tmp_path / "disks/n/etcd/journal").exists()
+
+
+@pytest.mark.parametrize("kind", ["", "RSA ", "EC ", "OPENSSH ", "ENCRYPTED "])
+def test_each_kind_of_key_is_masked_in_base64(kind: str) -> None:
+    key = KEY.replace("PRIVATE", f"{kind}PRIVATE").encode()
+    for encoded in (b64encode(key), encodebytes(key)):
+        assert encoded[90:110] not in mask_secrets(encoded)
+    public = b64encode(key.replace(b"PRIVATE", b"PUBLIC"))
+    assert mask_secrets(public) == public
+
+
+def test_only_known_files_remain_of_a_cluster_that_got_private_files(tmp_path: Path) -> None:
+    kept = {"disks/n/load-balancer/haproxy.cfg": "global", f"{SHARED}members.txt": "etcd-1"}
+    deleted = {"disks/n/etcd/journal": "x", "disks/n/kubelet/volumes/haproxy.cfg": "x", f"{SHARED}snapshot": "\0"}
+    write_files(tmp_path, kept | deleted)
+    scrub(tmp_path, is_private=True)
+    assert {str(file.relative_to(tmp_path)) for file in walk_files(tmp_path)} == {*kept, "disks/deleted.json"}
+    assert f"{SHARED}snapshot" in next(deletion_notes(tmp_path, is_private=True))
