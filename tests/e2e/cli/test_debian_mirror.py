@@ -114,8 +114,9 @@ def test_a_mirror_supplies_the_version_that_apt_lacks(mirror, channel, tmp_path,
         assert (main(["install", file]), output_of(file)) == (0, output)
 
 
-def test_a_mirror_supplies_haproxy(mirror, tmp_path) -> None:
-    mirror.add("bookworm", "haproxy", "2.6.12-1", script("usr/sbin/haproxy", "echo HAProxy version 2.6.12"))
+def test_the_oldest_release_that_fits_supplies_a_program(mirror, tmp_path) -> None:
+    for codename, version in (("bookworm", "2.6.12"), ("trixie", "3.0.11")):
+        mirror.add(codename, "haproxy", version, script("usr/sbin/haproxy", f"echo HAProxy version {version}"))
     assert main(["install", "haproxy"]) == 0
     assert b"2.6.12" in subprocess.check_output([tmp_path / "ha/programs/haproxy/2.6.12/bin/haproxy"])
 

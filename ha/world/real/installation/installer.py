@@ -87,7 +87,8 @@ def install(
         debian_mirrors = [Mirror(url, mirrors.debian_keyring, work, progress) for url in mirrors.debian]
         suites = [Suite(codename, debian_mirrors, work, progress) for codename in SUITES if debian_mirrors]
 
-        tiers: list[Sequence[Source]] = [(conda, apt), apt_suites[:1], *((suite,) for suite in suites)]
+        tiers: list[Sequence[Source]] = [(conda, apt), apt_suites[:1]]
+        tiers += [(suite,) for suite in reversed(suites)]  # the keepalived of Debian 13 needs a file at a fixed path
         if mirrors.releases != NO_RELEASES:
             tiers.append((Releases(mirrors.releases, work, progress),))
         yield from _install_programs(programs, tiers, work)
