@@ -160,3 +160,20 @@ def test_without_namespaces_a_host_with_such_files_refuses_the_run(host: Path) -
     ended = _on_decoys(host, f"{REFUSE} {HA}")
     assert (ended.returncode, "/var/lib/etcd" in ended.stderr) == (2, True), ended.stderr
     assert not (host.parent / "written").exists()
+
+
+def test_a_system_on_a_noexec_mount_is_refused_with_the_mount(host: Path) -> None:
+    program = "{here}/host/sbin/service"
+    system = {
+        "apiVersion": "ha/v1",
+        "kind": "System",
+        "name": "s",
+        "roles": {"store": {"command": [program]}},
+        "commands": {"direct": {"run": program}, "interpreted": {"run": f"sh {program}"}},
+        "client": {"type": "http", "port": 8000, "read": "GET /{key}", "write": "PUT /{key}"},
+        "promises": ["linearizable"],
+    }
+    (host.parent / "s.yaml").write_text(json.dumps(system))
+    ended = _on_decoys(host, f"mount -n -o bind,noexec host/sbin host/sbin; {HA}")
+    assert (ended.returncode, ended.stderr.count(f"{host}/sbin is mounted noexec")) == (2, 2), ended.stderr
+    assert "interpreted" not in ended.stderr
