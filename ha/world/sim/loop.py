@@ -12,22 +12,16 @@ from collections.abc import Awaitable, Callable, Generator
 from operator import attrgetter
 from typing import Any
 
-import msgspec
 import outcome
 import trio
 from trio._core import _run, _traps
 
+from ha.world.shortcuts import Wait
 from ha.world.sim.clock import SimClock
 
 _POLL_EVERY = 256
 """Passes between two polls of the operating system. Only Ctrl-C and the finalizers of generators arrive from there."""
 _AGE = attrgetter("_counter")
-
-
-class Wait(msgspec.Struct):
-    """What a task yields when it blocks. As trio's ``WaitTaskRescheduled``, but cheaper to create."""
-
-    abort: Callable[[Any], trio.lowlevel.Abort]
 
 
 def run_loop(
@@ -111,7 +105,7 @@ def _step(runner: _run.Runner, task: _run.Task, context: dict[str, Any], hooks: 
     elif type(trap) is Wait:
         task._schedule_points += 1
         task._cancel_points += 1
-        task._abort_func = trap.abort
+        task._abort_func = trap.abort_func
         if runner.ki_pending and task is runner.main_task:
             task._attempt_delivery_of_pending_ki()
         if task._cancel_status.effectively_cancelled:

@@ -32,7 +32,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import NoReturn
 
-from ha.world import SIGNALS, NotAttestedError, ProcessExit, ProcessInfo, Signal, Throttle, external_source
+from ha.world import SIGNALS, NotAttestedError, ProcessExit, ProcessInfo, Signal, Throttle, external_source, shortcuts
 from ha.world.real import tls
 from ha.world.real.host import Log, open_log
 from ha.world.real.lifeline import adopt_orphans, set_process_title
@@ -264,6 +264,7 @@ class Zygote:
             external_source(subnet)
         if (credentials := self._directory / "pki" / tls.WARM_UP).exists():
             tls.warm_up(credentials)
+        shortcuts.install_for_process()
         heap.freeze()
 
     def _signal(self, connection: Connection, request: protocol.SendSignal) -> protocol.Reply | None:
