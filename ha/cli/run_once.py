@@ -6,6 +6,7 @@ Importing this module takes a third of a second, because it imports every compon
 from __future__ import annotations
 
 import errno
+import gc
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -181,6 +182,8 @@ def _finish(done: Run, inputs: RunInputs, directory: Path, words: Sequence[str],
 
 def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_watched: bool) -> Run:
     """Run in OS processes. Raises CommandError when there is no result."""
+    system = system_of(spec.topology)
+    gc.freeze()  # a collection that visits every imported module would stall the clients, and look like an outage
 
     async def work() -> Run:
         with Progress(progress_console()) as progress:
@@ -189,7 +192,7 @@ def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_wat
                 if is_watched:
                     listener = await nursery.start(watch, spec, directory, progress, _show_address)
                 done = await processes.run_scenario(
-                    system_of(spec.topology), spec, seed=seed, directory=directory, listener=listener, repeat=repeat
+                    system, spec, seed=seed, directory=directory, listener=listener, repeat=repeat
                 )
         return done
 

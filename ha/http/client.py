@@ -191,6 +191,10 @@ class Client:
         finally:
             await self._release(connection)
 
+    async def connect(self, *, timeout_s: float) -> None:
+        """Put a connection into the pool, unless it has one. Raises ConnectError."""
+        await self._keep(await self._take_idle() or await self._dial(trio.current_time() + timeout_s))
+
     async def aclose(self) -> None:
         """Close the idle connections, and the others when their requests are done."""
         self._closed = True
@@ -233,7 +237,13 @@ class Client:
 
     async def _release(self, connection: _Connection) -> None:
         reader = connection.reader
-        if reader.complete and reader.keep_alive and len(self._idle) < self._max_idle and not self._closed:
+        if reader.complete and reader.keep_alive:
+            await self._keep(connection)
+        else:
+            await trio.aclose_forcefully(connection.stream)
+
+    async def _keep(self, connection: _Connection) -> None:
+        if len(self._idle) < self._max_idle and not self._closed:
             connection.idle_since = trio.current_time()
             self._idle.append(connection)
         else:

@@ -41,9 +41,9 @@ class Driver(Protocol):
 
 @runtime_checkable
 class _Connecting(Protocol):
-    """A driver whose clients may keep their connections."""
+    """A driver whose clients open their connections before the load is measured."""
 
-    async def connect(self, nursery: trio.Nursery) -> None:
+    async def connect(self, nursery: trio.Nursery, /) -> None:
         """Open them, before or during `Driver.run`. Their tasks in `nursery` end after that."""
         ...
 
@@ -153,7 +153,7 @@ class LoadGenerator:
             self._recorder.flush()
 
     async def connect(self) -> None:
-        """Spread the clients that keep their connections over the servers. Only within `running`, which does it too."""
+        """Connect the clients. Kept connections spread over the servers. Only within `running`, which does it too."""
         for driver in self._drivers.values():
             if isinstance(driver, _Connecting):
                 await driver.connect(self._nursery)

@@ -7,6 +7,7 @@ never retries a request: the next attempt is a new operation. `kept` has the cli
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from itertools import count
 from typing import Any
@@ -18,7 +19,7 @@ from ha.cluster.workloads import configmaps, store_calls
 from ha.history import Operation, OperationType
 from ha.history.store import StoreCall, StoreRequest
 from ha.http import Client as HttpClient
-from ha.http import HttpError, Response
+from ha.http import ConnectError, HttpError, Response
 from ha.workload import Context
 from ha.workload.pacing import Backoff
 from ha.workload.recorder import Reply
@@ -51,7 +52,8 @@ class Connection:
         self._server = server
         self._timeout_s = context.timeout_s
         self._max_idle = max_idle
-        self._http = self._connect()
+        self._http = self._new_http_client()
+        self._has_connected = False
         self._values = count()
         self._unused_value: str | None = None
         self._served = True
@@ -79,9 +81,17 @@ class Connection:
         """Pause, whether or not the last request was served."""
         await self._backoff.pause()
 
+    async def connect(self) -> None:
+        """Open the connection ahead of the first request of the load. Later calls do nothing."""
+        if self._has_connected:
+            return
+        self._has_connected = True
+        with suppress(ConnectError):  # that request dials again, and records the error
+            await self._http.connect(timeout_s=self._timeout_s)
+
     async def disconnect(self) -> None:
         """Close the connection. The next request opens a new one."""
-        old, self._http = self._http, self._connect()
+        old, self._http = self._http, self._new_http_client()
         await old.aclose()
 
     async def _send(self, method: str, target: str, body: bytes, interpret: Callable[[Response], Reply]) -> Reply:
@@ -113,7 +123,7 @@ class Connection:
         if not reply.served:
             await self.disconnect()
 
-    def _connect(self) -> HttpClient:
+    def _new_http_client(self) -> HttpClient:
         return HttpClient(self._host.net, self._server, headers={"user-agent": "ha-workload"}, max_idle=self._max_idle)
 
 

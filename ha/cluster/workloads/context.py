@@ -36,6 +36,8 @@ class ClusterContext(Context):
     """How many servers the endpoint leads to."""
     read_idle_s: float = READ_IDLE_S
     """The silence after which a client that keeps its connection sends a ping."""
+    connects_early: bool = False
+    """Whether clients connect before the load begins. Real TLS handshakes would delay its first requests."""
 
     def api_clients(self) -> list[ApiClient]:
         """Return the clients of the workload."""
@@ -119,6 +121,8 @@ class ApiDriver(Driver):
     async def connect(self, nursery: trio.Nursery) -> None:
         if self._context.spec.connection == "kept":
             await self._kept.connect(nursery)
+        elif self._context.connects_early:
+            await gather(Connection.connect, self._clients)
 
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
         spec = self._context.spec

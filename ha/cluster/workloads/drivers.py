@@ -27,6 +27,7 @@ def driver(
     *,
     api_servers: int = 1,
     time_scale: float = 1.0,
+    connects_early: bool = False,
 ) -> Driver:
     """Return the driver of a workload. See `ClusterContext` for the addresses."""
     return DRIVERS[context.spec.type](
@@ -37,6 +38,7 @@ def driver(
             pod_nodes=pod_nodes,
             api_servers=api_servers,
             read_idle_s=READ_IDLE_S * time_scale,
+            connects_early=connects_early,
         )
     )
 

@@ -10,7 +10,7 @@ import trio
 
 from ha.cluster.workloads.clients import StoreClient
 from ha.cluster.workloads.context import ClusterContext, for_each, retry, take_turns
-from ha.concurrency import background
+from ha.concurrency import background, gather
 from ha.history import Operation
 from ha.history.store import LeaseKeepAlive, Range, StoreRequest, Version
 from ha.workload import Driver
@@ -53,6 +53,10 @@ class StoreDriver(Driver):
         self._keys = [f"{context.name}/{number}" for number in range(context.spec.keys)]
         self._clients = [context.store_client(number) for number in range(context.spec.clients)]
         self._generators = {client: generator(client, self._keys) for client in self._clients}
+
+    async def connect(self, _nursery: trio.Nursery, /) -> None:
+        if self._context.connects_early:
+            await gather(StoreClient.connect, self._clients)
 
     async def run(self, arrivals: Arrivals, until: trio.Event) -> None:
         await take_turns(self._clients, arrivals, self._turn, until)

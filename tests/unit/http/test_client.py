@@ -53,6 +53,16 @@ async def scripted(*scripts: list[bytes]) -> AsyncIterator[Scripted]:
         yield server
 
 
+async def test_request_uses_the_connection_that_was_opened_ahead(autojump_clock: MockClock) -> None:
+    async with scripted([OK]) as s:
+        await s.client.connect(timeout_s=1)
+        await s.client.connect(timeout_s=1)
+        await trio.testing.wait_all_tasks_blocked()
+        assert (s.connections, s.requests) == (1, [])
+        response = await s.client.request("POST", "/", timeout_s=1)
+        assert (s.connections, response.body) == (1, b"ok")
+
+
 async def test_request_is_one_write_with_all_headers(autojump_clock: MockClock) -> None:
     async with scripted([OK, OK, OK]) as s:
         client = http.Client(s.world.host("x").net, s.client.address, headers={"user-agent": "test"})
