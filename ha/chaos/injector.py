@@ -90,7 +90,6 @@ class Injector:
         self._recovery = recovery
         self._moments = Moments(cluster.world, view, recovery, self._wait_quiet)
         self._has_chain = False
-        self._performing = 0
         self._quiet: list[trio.CancelScope] = []
         """The quiet periods since the last injection. The next one makes them begin again."""
         self._has_clients = has_clients
@@ -278,7 +277,11 @@ class Injector:
         """Wait until no fault is in force and the system has recovered. If it does not, end the schedule."""
         assert self._recovery is not None, "only a run has clients"
         while True:
-            while self._active or self._performing or (entry.follows and next(iter(self._due)) is not entry):
+            while (
+                self._active
+                or self._supervisor.faults_in_transition
+                or (entry.follows and next(iter(self._due)) is not entry)
+            ):
                 await trio.sleep(_QUIET_POLL_S)
             since_s = self._now_s()
             with trio.CancelScope() as scope:
@@ -403,10 +406,10 @@ class Injector:
         failure = f"took over {limit_s:g} s"
         while self._quiet:
             self._quiet.pop().cancel()
-        self._performing += 1
+        self._supervisor.faults_in_transition += 1
         with trio.CancelScope(shield=True), trio.move_on_after(limit_s):
             evidence, failure = await self._run_concurrently(what, actions)
-        self._performing -= 1
+        self._supervisor.faults_in_transition -= 1
         error = failure or active.cut_short or ("" if actions else "the target matched no node")
         if is_crash(active.fault):
             for victim in active.victims:

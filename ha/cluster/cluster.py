@@ -28,6 +28,7 @@ from ha.cluster.ignored import record_ignored
 from ha.cluster.observer import Observer
 from ha.cluster.plan import Plan, plan
 from ha.cluster.pod_runs import PodRuns
+from ha.cluster.poll_pace import PollPace
 from ha.cluster.ports import ETCD_CLIENT
 from ha.cluster.shell import Shell
 from ha.cluster.steps import STEPS
@@ -195,7 +196,13 @@ class Cluster(ChangingCluster):
         pod_nodes = [self.nodes[node].address for node in self.plan.pod_nodes]
         servers, scale = len(self.plan.api_servers), time_scale(self.plan.topology.timings)
         return drivers.driver(
-            self.plan.endpoint, ServingMembers(self), pod_nodes, context, api_servers=servers, time_scale=scale
+            self.plan.endpoint,
+            ServingMembers(self),
+            pod_nodes,
+            context,
+            api_servers=servers,
+            time_scale=scale,
+            connects_early=self.world.name == "real",
         )
 
     async def observe(self, host: Host, log: EventLog, poll_s: float) -> None:
@@ -208,7 +215,10 @@ class Cluster(ChangingCluster):
             if self._experiments and (manifests or is_watched):
                 nursery.start_soon(partial(record_ignored, host, log, self.plan, manifests, is_watched=is_watched))
             runs = PodRuns(self.world, self.plan, nursery, emit=log.event, now_s=log.now_s)
-            observer = Observer(host, self.plan, emit=runs.observe, now_s=log.now_s, poll_s=poll_s)
+            pace = None
+            if self.world.name == "real":
+                pace = PollPace(log.events, lambda: self.faults_in_transition > 0, poll_s=poll_s)
+            observer = Observer(host, self.plan, emit=runs.observe, now_s=log.now_s, poll_s=poll_s, pace=pace)
             await self.run_observer(observer, host, log)
 
     async def run_observer(self, observer: Observer, host: Host, log: EventLog) -> None:

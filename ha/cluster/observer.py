@@ -4,7 +4,8 @@ Every `poll_s`, the observer queries the status of the etcd members, /readyz of 
 the load balancer. It watches Leases, Nodes and Pods at every API server, so no single failure hides a change. Recovery
 times are measured by these events. An event has the time of its observation, which is never early and at most one poll
 or one reconnection late. While the observer cannot see something, it records that it is blind. It watches
-PodDisruptionBudgets only after the first eviction, through the control-plane endpoint.
+PodDisruptionBudgets only after the first eviction, through the control-plane endpoint. With a `PollPace`, it polls a
+steady cluster less often.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ import trio
 from ha.cluster.canary import CANARY
 from ha.cluster.merged_watch import MergedWatch
 from ha.cluster.plan import Plan
+from ha.cluster.poll_pace import PollPace, Subject
 from ha.cluster.view import (
     LEADER_ELECTIONS,
     MemberStatus,
@@ -121,13 +123,21 @@ class Observer:
     """Emits an `ha.history.Event` for every change. `now_s` returns the time of the run's clock."""
 
     def __init__(
-        self, host: Host, plan: Plan, *, emit: Callable[[Event], None], now_s: Callable[[], float], poll_s: float
+        self,
+        host: Host,
+        plan: Plan,
+        *,
+        emit: Callable[[Event], None],
+        now_s: Callable[[], float],
+        poll_s: float,
+        pace: PollPace | None = None,
     ) -> None:
         self._host = host
         self._plan = plan
         self._emit = emit
         self._now_s = now_s
         self._poll_s = poll_s
+        self._pace = pace
         self._nodes_by_member_id: dict[str, str] = {}
         self._leases = LeaseTracker(whole_seconds=plan.topology.control_plane.engine == "kubernetes")
         self._evicted = trio.Event()
@@ -142,6 +152,8 @@ class Observer:
     async def run(self) -> None:
         """Observe until cancelled."""
         async with trio.open_nursery() as self._nursery:
+            if self._pace is not None:
+                self._nursery.start_soon(self._pace.run)
             self._follow_members()
             if self._plan.balancer_stats is not None:
                 self._nursery.start_soon(self._poll_balancer, self._plan.balancer_stats)
@@ -220,6 +232,13 @@ class Observer:
 
     # --- polling
 
+    async def _wait_poll_due(self, subject: Subject, period_s_min: float = 0.0) -> None:
+        await self.pause()
+        if period_s_min > self._poll_s:
+            await trio.sleep(period_s_min - self._poll_s)
+        if self._pace is not None:
+            await self._pace.rest(subject, paused_s=max(period_s_min, self._poll_s))
+
     async def _poll_member(self, node: str, address: Address) -> None:
         client = Client(self._host.net, address)
         last: tuple[object, ...] | None = None
@@ -243,7 +262,7 @@ class Observer:
                         alarms=list(status.alarms) if status else [],
                     )
                 )
-            await self.pause()
+            await self._wait_poll_due("members")
 
     def _leader_node(self, node: str, status: MemberStatus | None) -> str | None:
         if status is None:
@@ -282,9 +301,7 @@ class Observer:
         engine = self._plan.control_plane
         while self._ready.get(node) != ready:
             if node in self._ready:
-                await self.pause()
-                if engine.readyz_period_s_min > self._poll_s:
-                    await trio.sleep(engine.readyz_period_s_min - self._poll_s)
+                await self._wait_poll_due("api-servers", engine.readyz_period_s_min)
             is_ready = await is_api_server_ready(client, timeout_s=engine.readyz_timeout_s)
             if is_ready != self._ready.get(node):
                 self._ready[node] = is_ready
@@ -305,7 +322,7 @@ class Observer:
             transitions = statistics.transitions if statistics and is_single else []
             for name, up, reason in tracker.update(backends, transitions):
                 self._emit(BackendChange(at_s=self._now_s(), backend=name, up=up, reason=reason))
-            await self.pause()
+            await self._wait_poll_due("load-balancer")
 
     def _report_stale_connections(self, statistics: Statistics, polls: Counter[tuple[str, float]]) -> None:
         for name, backend in statistics.backends.items():

@@ -324,7 +324,11 @@ class Experiment(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_onl
     ] = "inconclusive"
     expect: Annotated[Expect, Meta(description="Limits of outages, degradation and recovery.")] = Expect()
     observe_s: Annotated[
-        Period, Meta(description="Interval at which etcd members, API servers and load balancer are polled.")
+        Period,
+        Meta(
+            description="Interval at which etcd members, API servers and load balancer are polled. A steady cluster of "
+            "real processes is polled only every 250 ms."
+        ),
     ] = field(name="observe", default=0.025)
     liveness: Annotated[
         Liveness | None, Meta(description="The core that must serve while the rest is broken. Default: none.")

@@ -99,6 +99,8 @@ class Supervisor:
         self.overdue_exits: list[OverdueExit] = []
         self.assistance: dict[str, str] = {}
         """By node or path: what ha has done in place of a command. The next step that ends reports it."""
+        self.faults_in_transition = 0
+        """How many faults are being injected or undone right now."""
         self._stopped_pids: set[tuple[str, int]] = set()
 
     @property
