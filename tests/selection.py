@@ -12,6 +12,7 @@ QUICK = "not slow and not program"
 
 _SLOW = (
     "tests/e2e/",
+    "tests/release/",
     "tests/simulation/",
     "tests/properties/test_bit_flips.py::test_any_flipped_bit",
     "tests/properties/test_linearizability_against_brute_force.py::test_verdict_on_histories_with_revisions",
