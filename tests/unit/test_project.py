@@ -9,6 +9,8 @@ from importlib.metadata import PackageNotFoundError, distribution
 from itertools import chain
 from pathlib import Path
 
+from packaging.requirements import Requirement
+
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 
@@ -46,9 +48,11 @@ def test_every_direct_and_transitive_version_is_pinned() -> None:
 
 def test_what_runs_is_what_is_pinned() -> None:
     for pin in PROJECT["tool"]["uv"]["constraint-dependencies"]:
-        name, _, version = pin.partition("==")
+        requirement = Requirement(pin)
+        if requirement.marker is not None and not requirement.marker.evaluate():
+            continue
         try:
-            assert distribution(name).version == version, name
+            assert distribution(requirement.name).version in requirement.specifier, pin
         except PackageNotFoundError:
             continue  # not needed on this platform
 
