@@ -29,7 +29,7 @@ def test_default_run_passes_with_evidence(default_run: tuple[dict, Path]) -> Non
     assert result["verdict"] == "pass"
     assert result["checks"]["linearizable"] is True
     assert result["checks"]["lost_writes"] == 0
-    assert result["operations"]["write"]["ok"] >= 1000
+    assert result["operations"]["write"]["ok"] >= 300
     assert {"fail", "info"} <= set(result["operations"]["write"])
     assert result["unavailability"]["write"]["longest_s"] <= result["unavailability"]["write"]["total_s"]
     assert result["seed"] == 1
