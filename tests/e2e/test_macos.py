@@ -24,6 +24,19 @@ duration: 2s
 workloads: [{type: store, clients: 2, rate: 20}]
 faults: []
 """
+COMPARISON = """\
+apiVersion: ha/v1
+kind: Benchmark
+name: small
+question: What does a power cut cost?
+measure: comparison
+of: [single-node]
+world: sim
+rounds: 1
+hold: until-settled
+failures: [{title: Power cut, experiment: cold-restart}]
+workloads: [{type: register, clients: 2, rate: 20}]
+"""
 IMPORT_ALL = """
 import importlib, pkgutil, ha, trio
 assert hasattr(trio.lowlevel, "current_kqueue")
@@ -81,6 +94,13 @@ def test_a_test_of_a_user_gets_the_same_simulation_as_on_linux(monkeypatch: pyte
     monkeypatch.delenv("PYTHONPATH")
     on_linux = json.loads(ha("run", "short.yaml", "--world", "sim", "--seed", "1", "--json").stdout)
     assert reported["trace_digest"] == on_linux["trace_digest"] is not None
+
+
+def test_simulations_are_compared() -> None:
+    Path("small.yaml").write_text(COMPARISON)
+    done = ha("bench", "small.yaml", "--jobs=1", "--json")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert {run["verdict"] for run in json.loads(done.stdout)["runs"]} == {"pass"}
 
 
 def test_the_search_finds_a_planted_bug() -> None:

@@ -21,7 +21,7 @@ from types import SimpleNamespace
 _LINUX_ONLY = {
     os: r"sched_(?!yield).*|SCHED_(IDLE|BATCH)|splice|SPLICE_.*|O_(PATH|NOATIME|DIRECT|TMPFILE)|ST_(?!RDONLY|NOSUID).*"
     r"|pipe2|fdatasync|posix_fa.*|POSIX_FADV.*|memfd_create|eventfd.*|pidfd_open|unshare|setns|CLONE_.*|getrandom"
-    r"|copy_file_range|waitid|P_PIDFD|.*xattr|[gs]etres[ug]id|RWF_.*",
+    r"|copy_file_range|waitid|P_PIDFD|[gs]etres[ug]id|RWF_.*",
     resource: r"prlimit|RUSAGE_THREAD",
     select: r"epoll|EPOLL.*|POLLRDHUP",
     signal: r"SIGRT.*|SIGPWR|pidfd_send_signal|sigtimedwait|sigwaitinfo",
