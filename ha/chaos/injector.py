@@ -87,6 +87,8 @@ class Injector:
     ) -> None:
         self.not_recovered: NotReadyError | None = None
         """Why a quiet period has ended the schedule."""
+        self.has_ended = False
+        """Whether `run` is past its schedule, also after Ctrl-C. No fault can be added then."""
         self._recovery = recovery
         self._moments = Moments(cluster.world, view, recovery, self._wait_quiet)
         self._has_chain = False
@@ -142,6 +144,7 @@ class Injector:
                 if afterwards is not None:
                     await afterwards()
             finally:
+                self.has_ended = True
                 with trio.CancelScope(shield=True):
                     await self._undo_all()
                 watchers.cancel_scope.cancel()

@@ -120,7 +120,7 @@ class Steering:
 
     def _advance(self, now_s: float) -> None:
         """Pause, begin a branch or end the load, if that is due now."""
-        if self._run.has_failed_step:  # that has ended the load
+        if self._run.has_failed_step or self._run.injector.has_ended:  # the load has ended early
             return
         while now_s == self.course.until_s:
             self._pause(now_s)

@@ -116,3 +116,14 @@ def test_a_new_seed_is_printed(monkeypatch: pytest.MonkeyPatch, capfd: pytest.Ca
     monkeypatch.setattr(replay, "randbelow", lambda _: 41)
     assert main(["replay", "store-kill-leader", "--until", "1ms"]) == errors.OK
     assert "--seed 41" in capfd.readouterr().err
+
+
+def test_quitting_skips_the_branches_that_have_not_begun(tmp_path, monkeypatch):
+    path = tmp_path / "branched.yaml"
+    times = [f"{tenths / 10}s" for tenths in range(6, 20)]
+    branches = ", ".join(f"{{at: {at}, seed: 1}}" for at in times)
+    pauses = "".join(f", {{fault: pause, target: etcd-1, at: {at}, for: 10ms}}" for at in times)
+    crash = SCENARIO.replace("etcd-leader", "{select: etcd-3, component: etcd}")
+    path.write_text(crash.replace("for: 1s}", "for: 1s}" + pauses) + f"branches: [{branches}]\n")
+    monkeypatch.setattr(sys, "stdin", StringIO("quit\n"))
+    assert main(["replay", str(path), "--until", "900ms"]) == errors.OK
