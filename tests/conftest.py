@@ -18,7 +18,7 @@ import trio
 from ha.world.sim.clock import SimClock
 from ha.world.sim.scheduling import deterministic
 from ha.world.sim.shortcuts import shortcuts
-from tests import machine, selection
+from tests import linux_only, machine, selection
 from tests.fakes.world import FakeWorld
 
 # No test fails because the machine is busy.
@@ -39,6 +39,7 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
 
 def pytest_itemcollected(item: pytest.Item) -> None:
     selection.mark(item)
+    linux_only.mark(item)
 
 
 @pytest.fixture
