@@ -34,8 +34,9 @@ import trio
 from ha.model.balancer.checks import wait_healthy
 from ha.model.balancer.config import RETRIES, handshake_timeout_s
 from ha.model.balancer.config import Config as BalancerConfig
-from ha.spec.kubernetes.haproxy import HaproxyFile, escaped
+from ha.spec.kubernetes.haproxy import HaproxyFile
 from ha.spec.kubernetes.haproxy_checks import HOST
+from ha.spec.kubernetes.haproxy_sections import escaped
 from ha.world import Address, Credentials, Host, external_source
 
 STATISTICS = "/stats;csv"

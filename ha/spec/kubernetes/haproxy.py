@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Literal
 
@@ -17,10 +16,8 @@ import msgspec
 from ha.spec.kubernetes import haproxy_keywords as keywords
 from ha.spec.kubernetes.config_lines import HIDDEN, Line, Named, left_out_earlier, stored_text
 from ha.spec.kubernetes.haproxy_checks import reduced_check, with_our_host
+from ha.spec.kubernetes.haproxy_sections import Section, api_proxy, backend_name, escaped, read_sections
 
-_PART = r"""\\x[0-9a-fA-F]{2}|\\.?|"(?:\\.|[^"\\])*"|'[^']*'"""
-_WORD = re.compile(rf"""(?:{_PART}|[^\s"'\\#])+|#.*|["']""")
-_ESCAPES = {"r": "\r", "n": "\n", "t": "\t", **{character: character for character in " #\\'\"$"}}
 _UNITS_S = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 _TIME_S_MAX = 2_147_483.647
 _UNDECRYPTED = "mode tcp without ssl, because the API servers must see the certificates of their clients"
@@ -83,7 +80,7 @@ class HaproxyFile(msgspec.Struct, kw_only=True):
     @property
     def uses_one_server(self) -> bool:
         """Whether the clients of one address all get the same of several servers."""
-        active = sum(bool(one.weight) and not one.is_backup for one in self.servers)
+        active = sum(bool(server.weight) and not server.is_backup for server in self.servers)
         return len(self.servers) > 1 and (self.pins_sources or self.balance == "first" or active == 1)
 
     @property
@@ -95,42 +92,17 @@ class HaproxyFile(msgspec.Struct, kw_only=True):
     def ejection_s(self) -> float:
         """The longest time until a server that fails every check is down."""
         check_s = self.timeouts_s.get("check", 0.0)
-        return max(one.fall * (max(one.inter_s, one.fastinter_s) + one.inter_s + check_s) for one in self.servers)
+        return max(
+            server.fall * (max(server.inter_s, server.fastinter_s) + server.inter_s + check_s)
+            for server in self.servers
+        )
 
     @property
     def readmission_s(self) -> float:
         """The longest time until a server that passes every check is up."""
-        return max(one.inter_s + one.downinter_s + (one.rise - 1) * one.fastinter_s for one in self.servers)
-
-
-@dataclass(eq=False)
-class _Section:
-    head: Line
-    parent: _Section | None
-    """The ``defaults`` from which it inherits."""
-    lines: list[Line] = field(default_factory=list)
-
-    @property
-    def ancestors(self) -> Iterator[_Section]:
-        section = self
-        while section.parent is not None:
-            section = section.parent
-            yield section
-
-    @property
-    def defaults(self) -> list[Line]:
-        return [line for section in reversed(list(self.ancestors)) for line in section.lines]
-
-    @property
-    def kind(self) -> str:
-        return self.head.words[0]
-
-    @property
-    def name(self) -> str:
-        return "".join(self.head.words[1:2])
-
-    def find(self, *names: str) -> list[Line]:
-        return [line for line in (*self.defaults, *self.lines) if line.words[0] in names]
+        return max(
+            server.inter_s + server.downinter_s + (server.rise - 1) * server.fastinter_s for server in self.servers
+        )
 
 
 def read_haproxy(text: str, file: str = "haproxy.cfg") -> HaproxyFile:
@@ -145,32 +117,35 @@ def stored_haproxy(text: str, file: str = "haproxy.cfg") -> str:
 
 
 def _read(text: str, file: str) -> _Reader:
-    sections = _sections(text, file)
-    front, back = _api_proxy(sections, file)
+    sections = read_sections(text, file)
+    front, back = api_proxy(sections, file)
     _require_pass_through(front, back)
     reader = _Reader(back)
-    reader.add("global", [line for one in sections if one.kind == "global" for line in one.lines])
-    for one in dict.fromkeys((front, back)):
-        kind = "listen" if front is back else "frontend" if one is front else "backend"
-        reader.stored |= _stored_heads(one, kind)
-        for name, lines in (("defaults", one.defaults), (kind, one.lines)):
+    reader.add("global", [line for section in sections if section.kind == "global" for line in section.lines])
+    for section in dict.fromkeys((front, back)):
+        kind = "listen" if front is back else "frontend" if section is front else "backend"
+        reader.stored |= _stored_heads(section, kind)
+        for name, lines in (("defaults", section.defaults), (kind, section.lines)):
             for line in reader.add(name, lines):
-                if one is (front if line.words[:2] == ["timeout", "client"] else back):
+                if section is (front if line.words[:2] == ["timeout", "client"] else back):
                     reader.apply(line)
     reader.add_servers(back)
     reader.stored |= {section.head.number: ["global"] for section in sections if section.kind == "global"}
     if front is not back:
-        reference = next(line for line in front.find("default_backend", "use_backend") if _target(line) == back.name)
+        references = front.find("default_backend", "use_backend")
+        reference = next(line for line in references if backend_name(line) == back.name)
         reader.stored[reference.number] = ["default_backend", "api"]
     result = reader.result
-    others = [one for one in sections if one not in (front, back) and one.kind not in ("global", "defaults")]
+    others = [
+        section for section in sections if section not in (front, back) and section.kind not in ("global", "defaults")
+    ]
     result.left_out += [section.head.named_by(keywords.SECTIONS) for section in others]
     result.left_out = sorted({*result.left_out, *left_out_earlier(text)})
     result.unmodelled = sorted(set(result.unmodelled))
     return reader
 
 
-def _stored_heads(proxy: _Section, kind: str) -> dict[int, list[str]]:
+def _stored_heads(proxy: Section, kind: str) -> dict[int, list[str]]:
     """Return the first lines of a proxy and of its defaults, with our names."""
     heads = {}
     for section in (proxy, *proxy.ancestors):
@@ -198,78 +173,7 @@ def _stored_options(options: Iterable[Line]) -> Iterator[str]:
             yield from (name, HIDDEN)
 
 
-def escaped(words: list[str]) -> str:
-    """Return a line in which HAProxy reads these words, without variables and comments."""
-    return " ".join(re.sub(r"""[\x00-\x20"'#$\\]""", lambda match: f"\\x{ord(match[0]):02x}", word) for word in words)
-
-
-def _unquote(match: re.Match[str]) -> str:
-    part = match[0]
-    if part[0] == "\\":
-        return chr(int(part[-2:], 16)) if part[2:] else _ESCAPES.get(part[1:], part)
-    return part[1:-1] if part[0] == "'" else re.sub(r"\\x[0-9a-fA-F]{2}|\\.", _unquote, part[1:-1])
-
-
-def _sections(text: str, file: str) -> list[_Section]:
-    sections: list[_Section] = []
-    for number, content in enumerate(text.split("\n"), 1):
-        written = [word for word in _WORD.findall(content) if word[0] != "#"]
-        if not written:
-            continue
-        first, *rest = (re.sub(_PART, _unquote, word) for word in written)
-        line = Line(file, number, [*keywords.RENAMED.get(first, [first]), *rest])
-        if {'"', "'"} & set(written):
-            raise line.error("a quote is not closed")
-        if first.startswith("."):
-            raise line.error(f"found {first!r}", "a file without conditional blocks")
-        if first in keywords.SECTIONS:
-            sections.append(_Section(line, _parent(line, sections)))
-        elif sections:
-            sections[-1].lines.append(line)
-        else:
-            raise line.unknown("section", first, keywords.SECTIONS)
-    return sections
-
-
-def _parent(head: Line, earlier: list[_Section]) -> _Section | None:
-    defaults = [one for one in earlier if one.kind == "defaults"]
-    if head.words[-2:-1] == ["from"]:
-        if not (defaults := [one for one in defaults if one.name == head.words[-1]]):
-            raise head.error(f"no defaults named {head.words[-1]!r} before this line")
-    elif head.words[0] == "defaults":
-        return None
-    return defaults[-1] if defaults else None
-
-
-def _api_proxy(sections: list[_Section], file: str) -> tuple[_Section, _Section]:
-    """Return the frontend and the backend of the API servers, which the ports show, or else the names."""
-
-    def evidence(pair: tuple[_Section, _Section]) -> list[bool]:
-        ends = (pair[1].find("server", "server-template"), pair[0].find("bind"))
-        ports = [any(re.search(r":1?6443\b", line.text) for line in lines) for lines in ends]
-        names = f"{pair[0].name} {pair[1].name}".lower()
-        return [*ports, *(bool(re.search(word, names)) for word in ("api", "master|control", "kube|k[038]s"))]
-
-    backends = {one.name: one for one in sections if one.kind in ("backend", "listen")}
-    pairs = [(one, one) for one in sections if one.kind == "listen"]
-    for front in (one for one in sections if one.kind in ("frontend", "listen")):
-        for line in [*front.find("default_backend")[-1:], *front.find("use_backend")]:
-            if (name := _target(line)) in backends:
-                pairs.append((front, backends[name]))
-            elif "%" not in name:
-                raise line.unknown("backend", name, backends)
-    pairs = [one for one in pairs if one[1].find("server", "server-template") or evidence(one)[1]]
-    if not pairs or (pairs[1:] and not any(max(map(evidence, pairs)))):
-        allowed = "a frontend and its backend, or a listen section, with port 6443 or 'api' in its name"
-        raise Line(file, 1, []).error("found no proxy for the API servers", allowed)
-    return max(pairs, key=evidence)
-
-
-def _target(reference: Line) -> str:
-    return "".join(reference.words[1:2])
-
-
-def _require_pass_through(front: _Section, back: _Section) -> None:
+def _require_pass_through(front: Section, back: Section) -> None:
     for line in (*front.find("mode")[-1:], *back.find("mode")[-1:]):
         if line.text != "mode tcp":
             raise line.error(f"the proxy of the API servers has {line.text!r}", _UNDECRYPTED)
@@ -317,7 +221,7 @@ def _reduced(line: Line) -> Line:
 
 
 class _Reader:
-    def __init__(self, back: _Section) -> None:
+    def __init__(self, back: Section) -> None:
         self.result = HaproxyFile(backend=back.head.named_by(keywords.SECTIONS))
         self.stored: dict[int, list[str]] = {}
         """The words that a run stores, by the number of their line."""
@@ -397,7 +301,7 @@ class _Reader:
                 self._method = Named(line.number, dict(pairwise(request)).get("meth", self._method.setting))
                 result.check_path = dict(pairwise(request)).get("uri", result.check_path)
             case ["http-check", "expect", "status", ranges]:
-                result.check_statuses = [(int(one[:3]), int(one[-3:])) for one in ranges.split(",")]
+                result.check_statuses = [(int(span[:3]), int(span[-3:])) for span in ranges.split(",")]
             case ["http-check", "expect", "string", string]:
                 result.check_string = string
                 if result.check_statuses == HaproxyFile().check_statuses:
@@ -405,7 +309,7 @@ class _Reader:
         if not re.fullmatch(r"/[!-~]*", result.check_path):
             raise line.error(f"the check requests {result.check_path!r}", "a path, such as /readyz")
 
-    def add_servers(self, back: _Section) -> None:
+    def add_servers(self, back: Section) -> None:
         defaults: dict[str, Line] = {}
         servers = self.result.servers
         for line in back.find("default-server", "server", "server-template"):
@@ -414,7 +318,7 @@ class _Reader:
                 raise line.error(f"found {line.text!r}", "a name and an address")
             written = _options(line, start)
             options = defaults | written
-            given = {one.words[0]: one for one in options.values()}
+            given = {option.words[0]: option for option in options.values()}
             if start == 1:
                 defaults = options
                 self.stored[line.number] = ["default-server", *_stored_options(written.values())]
@@ -425,7 +329,7 @@ class _Reader:
                 self._store_server(line, written, given)
                 self.result.hosts.append(re.sub(r"^\w+@|:[0-9]+$|[][]", "", line.words[start - 1]))
                 self.result.line_numbers.setdefault(escaped(servers[-1].options), line.number)
-                if servers[-1].weight and len({one.weight for one in servers} - {0}) > 1:
+                if servers[-1].weight and len({server.weight for server in servers} - {0}) > 1:
                     self.result.unmodelled.append(Named(line.number, "unequal weights"))
         if not servers:
             raise back.head.error(f"{back.head.text!r} has no server", "a server line for each API server")
