@@ -14,6 +14,7 @@ from tests.e2e.cli import ha
 TESTS = Path(__file__).parents[1]
 SKIPS = [
     "e2e/clients/test_kinds.py",  # a feature of the model, if the real programs were chosen
+    "linux_only.py",  # the gate runs on Linux
     "programs.py",  # fails in CI
     "unit/cli/test_check.py",  # the public histories are not in the repository, and the gate reports their absence
 ]
