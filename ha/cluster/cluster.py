@@ -216,7 +216,7 @@ class Cluster(ChangingCluster):
                 nursery.start_soon(partial(record_ignored, host, log, self.plan, manifests, is_watched=is_watched))
             runs = PodRuns(self.world, self.plan, nursery, emit=log.event, now_s=log.now_s)
             pace = None
-            if self.world.name == "real":
+            if self.world.name == "real" and log.events:  # the live view and the benchmarks keep no events to follow
                 pace = PollPace(log.events, lambda: self.faults_in_transition > 0, poll_s=poll_s)
             observer = Observer(host, self.plan, emit=runs.observe, now_s=log.now_s, poll_s=poll_s, pace=pace)
             await self.run_observer(observer, host, log)
