@@ -203,6 +203,8 @@ def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_wat
         raise CommandError(f"{error}\n    logs: {directory / 'logs'}", code) from error
     except InterruptedByUserError as error:
         raise CommandError(f"{error}; recorded so far: {directory}", errors.INTERRUPTED) from error
+    finally:
+        gc.unfreeze()  # or the garbage of each earlier run of --repeat would stay for ever
 
 
 def _show_address(address: str) -> None:
