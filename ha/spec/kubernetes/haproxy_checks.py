@@ -19,7 +19,11 @@ _KNOWN_WORDS = frozenset(
     """get head options post put patch delete trace connect http https host localhost connection close accept user agent
     content type length text plain application json authorization bearer basic
     healthz livez readyz version metrics api apis openapi v1 v2 v3 verbose exclude timeout true false
-    ping log etcd readiness informer sync shutdown autoregister completion poststarthook kms providers
+    ping log etcd readiness informer sync shutdown autoregister completion poststarthook kms provider providers
+    start generic kube apiserver admission initializer informers priority and fairness config consumer filter storage
+    object count tracker hook apiextensions controller controllers crd synced service ip repair rbac bootstrap roles
+    scheduling classes producer namespaces cluster authentication info identity lease garbage collector legacy tracking
+    aggregator reload proxy cert apiservice registration available local remote discovery autoregistration openapiv3
     ok check passed fail failed excluded reason withheld major minor gitversion gitcommit gittreestate clean builddate
     goversion compiler gc platform linux amd64 arm64 kind apiversion metadata status failure message details code path
     paths forbidden unauthorized system anonymous cannot not found bad request internal server error

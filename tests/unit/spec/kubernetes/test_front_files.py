@@ -309,6 +309,7 @@ def test_a_weight_that_cannot_change_the_priority_is_named() -> None:
     ("written", "stored"),
     [
         ("option httpchk GET /readyz?verbose&exclude=etcd HTTP/1.0", None),
+        ("option httpchk GET /readyz/poststarthook/rbac/bootstrap-roles", None),
         ("http-check expect ! rstatus ^5[0-9]{2}", None),
         ("http-check expect status 200-299,403", None),
         (r"http-check expect string [+]etcd\x20ok", None),
