@@ -113,10 +113,11 @@ class Shell:
                 file = self.machines[node].files.locate(str(path)) if node in self.machines else None
                 if file and file.is_file() and file.stat().st_size:  # a file of the host is mounted on an empty one
                     return file
-        changed = [
-            file for node in (*filter(self._cluster.is_on, nodes), None) if (file := self.find_private(path, node))
-        ]
-        return next(filter(Path.is_file, changed), changed[0]) if changed else path
+        viewers = [*filter(self._cluster.is_on, nodes), None]
+        copies = [file for node in viewers if (file := self.find_private(path, node))]
+        if not copies:
+            return path
+        return next(filter(Path.is_file, copies), copies[0])  # the host's file must not replace a deleted one
 
     def expect_restore(self, call: StepCall, file: Path, earlier: object) -> Restore:
         if isinstance(earlier, Restore) and earlier.extend(call, file):

@@ -58,7 +58,7 @@ async def perform(
 
 
 def _encode_step(step: Step) -> bytes:
-    """See `encode_fault`."""
+    """Leave out unset fields, which a cluster of an earlier release may not know."""
     return msgspec.json.encode({name: value for name, value in msgspec.to_builtins(step).items() if value is not None})
 
 

@@ -1,7 +1,7 @@
-"""Reads from a text for the shell which programs it runs, and which paths it names.
+"""Finds the programs that a shell script runs, and the paths that it names.
 
 This is an estimate, since only running the text would show what it computes. A program that is missed still counts as
-a name, so the error is a file too few in a run directory, which the run then lists.
+a name. The run then lists that file instead of copying it.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class ShellText:
         self.names: list[str] = []
         """All that may be a path."""
         self.programs: list[tuple[str, bool]] = []
-        """The name of each, and whether an interpreter runs it. A sourced file is none: it often sets passwords."""
+        """Each name, and whether an interpreter runs it. Sourced files are left out: they often set passwords."""
         self.modules: list[str] = []
         """Those after ``python -m``."""
         self.enters_folder = False

@@ -19,8 +19,12 @@ LOST, SURVIVORS, NEW, LEARNER = "lost", "survivors", "new", "learner"
 FILL_BYTES_MAX = 1 << 30
 NO_EFFECT = "no effect"
 """The key in the evidence of a step that found nothing to do. In an experiment, such a step fails."""
-PRIVATE_COPY, NOT_CONFINED, MACHINE_LIMIT = "private copy", "not confined", "machine limit"
-"""Keys in the evidence of a command: its diverted writes, why they were not diverted, and why it could not run."""
+PRIVATE_COPY = "private copy"
+"""The key in the evidence of a command for its diverted writes."""
+NOT_CONFINED = "not confined"
+"""The key for the reason why its writes were not diverted."""
+MACHINE_LIMIT = "machine limit"
+"""The key that marks a command that this machine could not run."""
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -68,7 +68,10 @@ class NodeFiles:
         return next(entry for entry in (Path(path), *Path(path).parents) if str(entry.parent) in self.places)
 
     def use_data_directory(self, path: str) -> None:
-        """Give the stopped member another directory. One in a private copy moves to the disk, where faults reach it."""
+        """Give the stopped member another directory.
+
+        If the directory is in a private copy, copy it to the node's disk, where faults reach it.
+        """
         top = self._top(path)
         stored, private = self.locate(str(top)), self._find_private(top)
         if private is not None and private.is_dir() and not stored.exists():

@@ -1,7 +1,7 @@
 """The user's own haproxy.cfg and keepalived.conf in a topology.
 
 Loading replaces each path by the applied settings of its file. So a stored run or a running cluster needs no other
-file, and holds nothing else of these.
+file, and holds none of the settings that were left out.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def with_front_files(topology: Topology, file: Path, report: Report) -> Topology
         return stored
 
     balancer, vip = topology.load_balancer, topology.virtual_ip
-    peers = [load(one, f"virtual_ip.peer_configs[{i}]", stored_keepalived) for i, one in enumerate(vip.peer_configs)]
+    peers = [load(peer, f"virtual_ip.peer_configs[{i}]", stored_keepalived) for i, peer in enumerate(vip.peer_configs)]
     balancer = replace(balancer, config=load(balancer.config, "load_balancer.config", stored_haproxy))
     vip = replace(
         vip, config=load(vip.config, "virtual_ip.config", stored_keepalived), peer_configs=list(filter(None, peers))

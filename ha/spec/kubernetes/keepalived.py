@@ -131,7 +131,8 @@ def read_keepalived(text: str, file: str = "keepalived.conf") -> KeepalivedFile:
         result.scripts.append(script.line.named_by(_NAMES))
         known = ("script", "process", "user", "interval", "timeout", "weight", "fall", "rise")
         result.left_out += [line.named_by(_NAMES) for line, *_ in script.children if line.words[0] not in known]
-    result.left_out += [one.line.named_by(_NAMES) for one in root.children if all(one is not other for other in used)]
+    unused = [block for block in root.children if all(block is not other for other in used)]
+    result.left_out += [block.line.named_by(_NAMES) for block in unused]
     result.left_out = sorted({*result.left_out, *left_out_earlier(text)})
     return result
 
