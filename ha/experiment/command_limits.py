@@ -23,6 +23,7 @@ from ha.world.real.sandbox import Sandbox
 _CANNOT_EXECUTE = 126
 _DENIED_FILE = re.compile(r"([^:\n]+)(?:: [^:\n]+: bad interpreter)?: Permission denied")
 _ERRORS_OF_VIEW = ("read-only file system", "value too large for defined", "resource busy", "cross-device link")
+_UNMAPPED_OWNER = re.compile(r"(?:chang(?:e|ing) (?:owner|group)|chown).*Invalid argument")
 _LAST_LINES = 3
 """An earlier error is one that the command ignored."""
 
@@ -83,6 +84,8 @@ def explain_refused_write(output: str, sandbox: Sandbox, limitation: str) -> str
     copy = sandbox.confinement.copies[0]
     signs = (*_ERRORS_OF_VIEW, "permission denied", copy.lower()) if limitation else _ERRORS_OF_VIEW
     for line in output.splitlines()[-_LAST_LINES:]:
+        if _UNMAPPED_OWNER.search(line):
+            return f"{line.strip()}; the sandbox has no other user or group. Leave out the change of owner"
         if any(sign in line.lower() for sign in signs) and not any(
             path in line for path in (*NODE_PATHS, *sandbox.hidden)
         ):

@@ -28,6 +28,8 @@ SANDBOX = Sandbox(
         ("Error: could not open /backup/db.part (permission denied)", "", False),
         ("sh: 1: /copy/home/bin/backup: not found", "no namespaces", True),
         ("Error: etcdserver: unhealthy cluster", "no namespaces", False),
+        ("chown: changing ownership of '/var/lib/etcd': Invalid argument", "", True),
+        ("chown: cannot access '/var/lib/etcd': No such file or directory", "", False),
     ],
 )
 def test_only_an_error_of_the_confinement_is_explained(output: str, limitation: str, *, is_of_machine: bool) -> None:
