@@ -45,6 +45,7 @@ from ha.world.real.host_files import (
     MANAGERS,
     OWN_PLACES,
     PROCESS_FINDERS,
+    expand_folder,
     find_files,
     find_programs,
     named_paths,
@@ -53,6 +54,7 @@ from ha.world.real.host_files import (
 )
 from ha.world.real.mounts import is_below
 from ha.world.real.sandbox import Sandbox, find_endangered
+from ha.world.real.scrubbing import record_sources
 from ha.world.real.system_programs import base_environment
 from ha.world.real.world import RealWorld
 
@@ -87,8 +89,9 @@ exit 126
 _SUDO = """\
 #!/bin/sh
 while :; do
+  case "$1 $2" in "-u root" | "--user root") shift 2; continue ;; esac
   case $1 in
-    -E | -H | -n | --preserve-env | --) shift ;;
+    -[EHn] | -[EHn][EHn] | --preserve-env | --preserve-env=* | --non-interactive | --user=root | --) shift ;;
     -*) echo "called sudo $1, but a step cannot change its user" >>{directory}/problems; exit 126 ;;
     *) exec env "$@" ;;
   esac
@@ -113,7 +116,9 @@ def expect_restore(running: Running, call: StepCall, earlier: Restore | None) ->
     """See `RestoringShell.expect_restore`."""
     assert call.step.restores is not None
     assert isinstance(running.shell, RestoringShell), "ha.spec rejects `restores` for other systems"
-    return running.shell.expect_restore(call, shared_directory(real_world(running)) / call.step.restores, earlier)
+    shared = shared_directory(real_world(running))
+    name = expand_folder(call.step.restores, HERE=call.step.here or str(Path.cwd()), SHARED=str(shared))
+    return running.shell.expect_restore(call, shared / name, earlier)
 
 
 async def run_command(
@@ -201,6 +206,7 @@ class _Command:
         try:
             confinement = plan_confinement(self._needed(config.env), self._allowed, seen, scratch)
             named = named_paths(self._call.step.run or "", config.env["HERE"])
+            record_sources(self._world.directory, named)
             yield replace(confinement, named=named, has_own_network=config.has_own_network)
         finally:
             if limitation := _read_report(config.limitation):

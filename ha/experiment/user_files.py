@@ -20,6 +20,7 @@ from pathlib import Path
 
 from ha.experiment.shell_text import FOLDER, ShellText
 from ha.spec import Experiment, Topology
+from ha.world.real.host_files import expand_folder
 from ha.world.real.scrubbing import has_secret
 from ha.world.real.system_programs import expanded_arguments, expanded_texts
 
@@ -125,6 +126,7 @@ class UserFiles:
                 yield Path(normpath(folder / name.lstrip(f"{FOLDER}/"))), folder
 
     def _list_name(self, name: str, here: Path) -> None:
+        name = expand_folder(name)
         if name.startswith("/") and isfile(name) and not _OF_MACHINE.match(name):
             self.external[Path(name)] = "named by an absolute path"
         for path, folder in self._locate(name, here):

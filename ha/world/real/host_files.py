@@ -27,7 +27,8 @@ PROCESS_FINDERS = ("pkill", "killall", "pgrep", "pidof")
 """Without a PID namespace they find the host's etcd."""
 
 _SCRIPT_BYTES = 1 << 20
-_PATH = re.compile(rb"(?<![\w./])(?:~|\$HOME|\$\{HOME})?/[\w.+@-][\w./+@-]*")
+_PATH = re.compile(rb"(?<![\w./])(?:~|\$\{?(?:HOME|HERE)}?\"?)?/[\w.+@-][\w./+@-]*")
+_FOLDER_VARIABLE = re.compile(r'^(?:~|\$\{?(\w+)}?"?)(?=/)')
 _SOCKETS = ("systemd/private", "dbus/system_bus_socket", "bus", "initctl", "snapd.socket", "*docker*.sock")
 _RUNTIMES = ("docker", "containerd", "containerd-rootless", "crio", "podman", "k3s", "k0s")
 _DATA = ("/etc/rancher", "/var/lib/rancher", "/var/lib/docker", "/var/lib/containerd", "/var/lib/containers")
@@ -45,23 +46,34 @@ def is_of_node(path: Path) -> bool:
 
 
 def names_node_files(command: str, here: str) -> bool:
-    """Report whether a command names kubeadm's paths, or a script in the folder `here` that does."""
+    """Report whether a command names kubeadm's paths, or a script that does."""
     return any(re.search(rb"/etc/kubernetes|/var/lib/etcd", text) for text in _with_scripts(command, here))
+
+
+def expand_folder(name: str, **folders: str) -> str:
+    """Replace a leading ``~/``, ``$HOME/``, or variable among `folders`, as the shell of a command would."""
+    folders["HOME"] = os.environ.get("HOME", "~")
+    return _FOLDER_VARIABLE.sub(lambda start: folders.get(start[1] or "HOME", start[0]), name)
 
 
 def named_paths(command: str, here: str) -> list[str]:
     """Return the real paths of `here`, and of the absolute paths in a command and in its scripts."""
-    names = {name.decode() for text in _with_scripts(command, here) for name in _PATH.findall(text)}
-    expanded = (os.path.expanduser(re.sub(r"^\$\{?HOME}?", "~", name)) for name in names)  # noqa: PTH111  (never raises)
-    return sorted(set(map(os.path.realpath, (here, *expanded))))
+    paths = {path for text in _with_scripts(command, here) for path in _absolute_paths(text, here)}
+    return sorted(set(map(os.path.realpath, (here, *paths))))
+
+
+def _absolute_paths(text: bytes, here: str) -> set[str]:
+    return {expand_folder(name.decode(), HERE=here) for name in _PATH.findall(text)}
 
 
 def _with_scripts(command: str, here: str) -> list[bytes]:
     texts = [os.fsencode(command)]
-    for word in set(re.findall(r"[\w./-]+", command)):
-        for script in filter(os.path.isfile, (Path(here, word), Path(here, word.partition("/")[2]))):
-            with suppress(OSError), script.open("rb") as file:  # then the command cannot read it either
-                texts.append(file.read(_SCRIPT_BYTES))
+    names = _absolute_paths(texts[0], here)
+    for word in re.findall(r"[\w./-]+", command):
+        names |= {word, word.partition("/")[2]}
+    for script in filter(os.path.isfile, {Path(here, name) for name in names}):
+        with suppress(OSError), script.open("rb") as file:  # then the command cannot read it either
+            texts.append(file.read(_SCRIPT_BYTES))
     return [text for text in texts if b"\0" not in text]
 
 

@@ -7,12 +7,16 @@ deleting every binary file, which loses snapshots and the data that explains a f
 No search can recognise the user's secrets. So if the cluster got *private* files, such as manifests, the rule is the
 opposite: only the configurations that ha generates remain, and the text that steps wrote into ``$SHARED``.
 
+A runbook can bring the user's secrets in by two more ways. It copies a file into ``$SHARED``: that copy is deleted,
+which loses nothing. Or it reads variables from a file under ``set -x``: their values are masked.
+
 A killed ha cannot clean up. So a shell in another session waits on a pipe, and runs this module if the pipe closes
 without a line. Rejected: disks outside the run directory, because ``--out`` chooses the file system under test.
 """
 
 from __future__ import annotations
 
+import filecmp
 import json
 import os
 import re
@@ -21,9 +25,10 @@ import sys
 import time
 import zlib
 from base64 import b64encode, urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import sha256
+from itertools import product
 from pathlib import Path
 
 from ha.world.real.folders import open_files, remove_tree, unlock_tree, walk_files
@@ -31,6 +36,7 @@ from ha.world.real.power.files import CHUNK_BYTES, chunk_offsets
 
 DELETED = "disks/deleted.json"
 SHARED = "disks/steps/shared/"
+_SOURCES = "disks/steps/sources"
 _TOKEN = re.compile(rb"(eyJ[\w-]{8,500})\.(eyJ[\w-]+)\.[\w-]+")
 _PRIVATE_KEY_IN_BASE64 = [b64encode(b" PRIVATE KEY-----"[shift : shift + 15]) for shift in range(3)]
 """As in a kubeconfig. The encoding depends on the position, and so on the type of the key."""
@@ -41,6 +47,12 @@ _SECRETS = (
     re.compile(rb"ZXlKaGJHY2lP[\w+/=]+"),  # the same in base64, as in a Secret
 )
 _ENCODED = re.compile(rb"[\w+/=][\w+/=-]{19,}")
+_TRACED_ASSIGNMENT = rb"\++ (?:(?:export|readonly|declare)(?: -\w+)* )?'?\w+=(.*)"
+_TRACED_SOURCE = re.compile(
+    rb"(?m)^(\++) (?:\.|source) .*(?:\n(?:\1\+.*|\1 (?:export|set) .*|%s))+" % _TRACED_ASSIGNMENT
+)
+"""What ``set -x`` prints for a sourced file. bash marks its lines with one more plus sign, but dash does not."""
+_PLAIN_VALUE = re.compile(rb".{,5}|/[a-z0-9_./-]+")
 _CREDENTIALS = re.compile(r"(\.key|\.conf|\.pem|kubeconfig|/token)$")
 _GENERATED = re.compile(r"disks/[^/]+/(load-balancer/haproxy\.cfg|[^/]+/keepalived\.conf)")
 _P256_PREFIX, _P256_POINT_BYTES = bytes.fromhex("3059301306072a8648ce3d020106082a8648ce3d030107034200"), 65
@@ -63,10 +75,33 @@ def has_secret(data: bytes) -> bool:
 
 
 def mask_secrets(data: bytes) -> bytes:
-    """Overwrite private keys and tokens with asterisks. Every line keeps its position."""
+    """Overwrite private keys, tokens and traced values of sourced files. Every line keeps its position."""
     for secret in _SECRETS:
         data = secret.sub(lambda found: _ENCODED.sub(lambda word: b"*" * len(word[0]), found[0]), data)
+    for value in sorted(set(_sourced_values(data)), key=len, reverse=True):
+        data = data.replace(value, b"*" * len(value))
     return data
+
+
+def _sourced_values(output: bytes) -> Iterator[bytes]:
+    for trace in _TRACED_SOURCE.finditer(output):
+        values = (value.strip(b"'") for value in re.findall(_TRACED_ASSIGNMENT, trace[0]))
+        yield from (value for value in values if not _PLAIN_VALUE.fullmatch(value))
+
+
+def record_sources(directory: Path, paths: Iterable[str]) -> None:
+    """Record the files and folders from which a command may copy. A file holds them, since ha may be killed."""
+    with (directory / _SOURCES).open("ab") as record:
+        record.writelines(os.fsencode(path) + b"\0" for path in paths)
+
+
+def _take_sources(directory: Path) -> set[Path]:
+    record = directory / _SOURCES
+    if not _is_readable(record):
+        return set()
+    names = record.read_bytes().split(b"\0")[:-1]
+    record.unlink()
+    return {Path(os.fsdecode(name)) for name in names}
 
 
 def read_keys(directory: Path) -> list[bytes]:
@@ -81,8 +116,8 @@ def scrub(directory: Path, keys: Sequence[bytes] = (), *, is_private: bool = Fal
     if not keeps_disks and (deleted := sorted(_scrub_disks(directory, keys, is_private=is_private))):
         (directory / DELETED).write_text(json.dumps(deleted, indent=2), encoding="ascii")
     for log in walk_files(directory / "logs"):
-        if _is_readable(log) and has_secret(data := log.read_bytes()):
-            log.write_bytes(mask_secrets(data))
+        if _is_readable(log) and (masked := mask_secrets(data := log.read_bytes())) != data:
+            log.write_bytes(masked)
 
 
 def _is_readable(file: Path) -> bool:
@@ -93,14 +128,29 @@ def _scrub_disks(directory: Path, keys: Sequence[bytes], *, is_private: bool) ->
     """Delete the files with secrets, and yield their names."""
     marks = [mark for key in keys for mark in _marks(key)]
     unlock_tree(directory / "disks")
+    sources = _take_sources(directory)
     for file in filter(_is_readable, walk_files(directory / "disks")):
         name = str(file.relative_to(directory))
         has_key = (_has_ours(data, marks) if name.startswith(SHARED) else has_secret(data) for data in _contents(file))
-        if (is_private and not _is_known(file, name)) or any(has_key):
+        is_copy = name.startswith(SHARED) and _is_copy(file, directory, sources)
+        if is_copy or (is_private and not _is_known(file, name)) or any(has_key):
             file.unlink()
             yield name
         elif file.match("etcd/data/member/wal/*") and os.access(file, os.W_OK):
             _free_reserve(file)
+
+
+def _is_copy(file: Path, directory: Path, sources: Collection[Path]) -> bool:
+    """Whether a file in ``$SHARED`` equals an earlier one outside the run: a source, or its namesake in a source."""
+    parts, status = file.relative_to(directory / SHARED).parts, file.stat()
+    candidates = (source.joinpath(*parts[start:]) for source, start in product(sources, range(len(parts) + 1)))
+    return status.st_size > 0 and any(
+        os.access(original, os.R_OK)
+        and not original.resolve().is_relative_to(directory.resolve())
+        and original.stat().st_mtime_ns <= status.st_ctime_ns
+        and filecmp.cmp(original, file, shallow=False)
+        for original in candidates
+    )
 
 
 def _is_known(file: Path, name: str) -> bool:
@@ -158,7 +208,8 @@ def deletion_notes(directory: Path, *, is_private: bool = False) -> Iterator[str
         listed = ", ".join(["the data of the nodes", *(name for name in deleted if name.startswith(SHARED))])
         yield f"Deleted, because secrets from your files may be in it: {listed}. HA_KEEP_DISKS=1 keeps such files."
     elif names := [name for name in deleted if name.startswith(SHARED) or not _CREDENTIALS.search(name)]:
-        yield f"Deleted, because of a key or token in it: {', '.join(names)}. HA_KEEP_DISKS=1 keeps such files."
+        listed = ", ".join(names)
+        yield f"Deleted, because of a key, a token or your file in it: {listed}. HA_KEEP_DISKS=1 keeps such files."
 
 
 @contextmanager

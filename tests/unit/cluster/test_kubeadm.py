@@ -96,4 +96,4 @@ def test_a_runbook_is_recognised_in_its_script(tmp_path: Path) -> None:
     assert names_node_files('bash "$HERE/stop.sh"', str(tmp_path))
     assert not names_node_files("etcdctl snapshot save /tmp/backup.db", str(tmp_path))
     named = named_paths('TO=/backup/etcd sh "$HERE/stop.sh"', str(tmp_path))
-    assert set(named) == {"/backup/etcd", "/etc/kubernetes/manifests", "/tmp", str(tmp_path)}
+    assert set(named) == {"/backup/etcd", "/etc/kubernetes/manifests", "/tmp", str(tmp_path), f"{tmp_path}/stop.sh"}

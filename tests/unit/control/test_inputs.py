@@ -132,3 +132,12 @@ def test_a_script_adds_only_what_it_runs(tmp_path: Path, script: str, copied: st
     files.follow()
     assert {file.name for file in files.contents} == {"main.sh", *copied.split()}
     assert {file.name for file in files.missing} == set(listed.split())
+
+
+@pytest.mark.parametrize("home", ["~", '"$HOME"', "${HOME}"])
+def test_a_file_in_the_home_directory_is_listed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, home: str) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    write_files(tmp_path, {"secret.yaml": ""})
+    files = UserFiles()
+    files.add_script(f"kubectl apply -f {home}/secret.yaml >{home}/new.log", tmp_path / "here")
+    assert (files.contents, list(files.left_out)) == ({}, [tmp_path / "secret.yaml"])

@@ -34,7 +34,7 @@ STEPS = [
     {"step": "restore-snapshot", "snapshot": "s.yaml", "refused": "no snapshot"},
     {"step": "restore-snapshot", "snapshot": "/opt/snapshot.db"},
     {"run": f"{WAIT_SAVED}; etcdctl snapshot save ~/backup.db; etcdctl put state later"},
-    {"run": f"{RESTORE_AT_HOME}; {WAIT_SAVED}", "restores": "../../../../home/backup.db"},
+    {"run": f"{RESTORE_AT_HOME}; {WAIT_SAVED}", "restores": "~/backup.db"},
     {"run": f"{WAIT_SAVED}; systemctl mask etcd || true", "refused": "mask"},
 ]
 

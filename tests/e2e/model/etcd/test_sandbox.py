@@ -136,7 +136,7 @@ def test_a_command_that_reaches_for_the_host_fails_and_changes_nothing(host: Pat
 
 def test_only_a_program_on_a_noexec_mount_ends_the_run_and_without_a_verdict(host: Path) -> None:
     script = "echo true >job.sh; chmod +x job.sh; ./job.sh"
-    allowed = {"run": "sudo rm ~/old.db", "writable": ["~"]}
+    allowed = {"run": "sudo -u root -EH rm ~/old.db", "writable": ["~"]}
     _write_scenario(host, [allowed, {"run": script}])
     ended = _on_decoys(host, f"mkdir 11:00; ln -s 11:00 out; mount -n -o bind,noexec 11:00 11:00; {HA} --out out")
     assert _outcomes(host) == ["ok", "failed"], ended.stdout + ended.stderr

@@ -9,7 +9,8 @@ import pytest
 
 from ha.experiment.output import Output
 from ha.world.real.folders import walk_files
-from ha.world.real.scrubbing import SHARED, deletion_notes, mask_secrets, scrub
+from ha.world.real.host_files import named_paths
+from ha.world.real.scrubbing import SHARED, deletion_notes, mask_secrets, record_sources, scrub
 
 BODY = "Ab3/" * 16
 KEY = "-----BEGIN {0}-----\n{1}\n{1}\n-----END {0}-----\n".format("PRIVATE KEY", BODY)
@@ -77,3 +78,32 @@ def test_only_known_files_remain_of_a_cluster_that_got_private_files(tmp_path: P
     scrub(tmp_path, is_private=True)
     assert {str(file.relative_to(tmp_path)) for file in walk_files(tmp_path)} == {*kept, "disks/deleted.json"}
     assert f"{SHARED}snapshot" in next(deletion_notes(tmp_path, is_private=True))
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_traced_values_of_a_sourced_file_are_masked(tmp_path: Path, shell: str) -> None:
+    variables = "DIR=/var/backups\nA=decoy-one\nexport A\nexport B='decoy two'\nURL=s3://me:decoy3@host\n"
+    write_files(tmp_path, {"env": variables, "logs/n/p.log": ""})
+    script = '. ./env; true "me:$A" "$B" $URL $DIR; MEMBER=etcd-1'
+    log = tmp_path / "logs/n/p.log"
+    log.write_bytes(subprocess.run([shell, "-xc", script], cwd=tmp_path, capture_output=True, check=True).stderr)
+    assert "decoy" in log.read_text()
+    scrub(tmp_path)
+    assert "decoy" not in log.read_text()
+    assert all(text in log.read_text() for text in ("DIR=/var/backups", "MEMBER=etcd-1"))
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["cp ~/conf/env saved", 'cp -r "$HOME"/conf .', "cp ${HOME}/conf/* .", 'cp "$HERE/db.env" saved', "sh ~/backup.sh"],
+)
+def test_copies_of_the_users_files_are_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str) -> None:
+    run, here = tmp_path / "here/run", str(tmp_path / "here")
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("HERE", here)
+    write_files(tmp_path, {"conf/env": "A=1", "here/db.env": "B=2", "backup.sh": "cp ~/conf/env .", "here/out": "old"})
+    write_files(run / SHARED, {"out": "new"})
+    record_sources(run, named_paths(f"{command}; ls {run / SHARED}", here))
+    subprocess.run(["sh", "-c", command], cwd=run / SHARED, check=True)
+    scrub(run)
+    assert {file.name for file in walk_files(run)} == {"out", "deleted.json"}
