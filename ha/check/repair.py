@@ -22,6 +22,7 @@ from ha.check.summary import ended_s
 from ha.history import Event, MembersChange, Operation, StepEvent
 from ha.history.result import AbandonedWrite, Claim, FaultRecord, Loss, Repair, Unavailability
 from ha.spec.expect import CLUSTER, is_controller
+from ha.spec.steps import MACHINE_LIMIT
 
 ALL_STEPS = "every step succeeds"
 _SHOWN = 100
@@ -151,6 +152,11 @@ def span_possible_s(epochs: Sequence[Epoch], found: Loss) -> float:
         return inf
     times_s += [at_s for at_s in (found.first_s, found.last_s) if at_s is not None]
     return max(times_s) - min(times_s)
+
+
+def limited_step(events: Iterable[Event]) -> StepEvent | None:
+    """Return the step that a limit of this machine has stopped."""
+    return next((step for step in steps_of(events) if MACHINE_LIMIT in step.evidence), None)
 
 
 def steps_claim(steps: Sequence[StepEvent], planned: int) -> Claim:

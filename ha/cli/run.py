@@ -18,6 +18,7 @@ from ha.control import errors
 from ha.control.errors import CommandError
 from ha.control.inputs import RunInputs
 from ha.control.messages import show_notes
+from ha.control.originals import with_originals
 from ha.control.run_directory import create_run_directory
 from ha.history.result import Run, Verdict
 from ha.report.finding import finding
@@ -32,9 +33,14 @@ from ha.world.real.requirements import require_faults
 
 
 def run(arguments: argparse.Namespace) -> int:
-    loaded = load_scenario(arguments.file, arguments.chaos, world=arguments.world, parameters=arguments.set)
-    spec = _with_options(loaded, arguments)
-    inputs = RunInputs(loaded.files, spec)
+    loaded = load_scenario(
+        arguments.file, arguments.chaos, world=arguments.world, parameters=arguments.set, uses_originals=True
+    )
+    with with_originals(_with_options(loaded, arguments), loaded.given) as (spec, sources):
+        return _run(spec, loaded, RunInputs(loaded.files, spec, sources), arguments)
+
+
+def _run(spec: Scenario, loaded: LoadedScenario, inputs: RunInputs, arguments: argparse.Namespace) -> int:
     first_seed = spec.seed if spec.seed is not None else randbelow(2**31)
     if spec.world == "real" and not arguments.cluster:  # workers find their own programs
         spec = _on_this_machine(spec, first_seed, arguments)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from os.path import commonpath, normpath, relpath  # noqa: TID251  (they only compute paths)
 from pathlib import Path
 from typing import Any
@@ -13,20 +13,36 @@ from msgspec.structs import asdict, replace
 from ha.experiment.user_files import find_user_files
 from ha.history.result import InputRecord, Run
 from ha.spec import Experiment, Scenario, Topology
+from ha.spec.document import INPUTS
 from ha.spec.stored import stored_document
 from ha.spec.write import dump
+from ha.world.real.mounts import is_below
 
-INPUTS, REPEAT = "inputs", "repeat.yaml"
+REPEAT = "repeat.yaml"
 
 
 class Inputs:
-    """The files as they were when the command began. `documents`: the YAML files that it loaded."""
+    """The files as they were when the command began.
+
+    `documents`: the YAML files that it loaded. `sources`: see `ha.control.originals.with_originals`.
+    """
 
     def __init__(
-        self, documents: Sequence[Path], topologies: Iterable[Topology], experiments: Iterable[Experiment]
+        self,
+        documents: Sequence[Path],
+        topologies: Iterable[Topology],
+        experiments: Iterable[Experiment],
+        sources: Mapping[Path, Path] | None = None,
     ) -> None:
         user_files = find_user_files(list(topologies), list(experiments))
-        folders = [*user_files.folders, *(path.parent for path in (*user_files.contents, *user_files.missing))]
+        sources = sources or {}
+        supplied = [copy for copy in sources if not sources.keys().isdisjoint(copy.parents)]
+        user_files.withhold(supplied, "the repeated run did not store it")
+        folders = [
+            *user_files.folders,
+            *user_files.parents,
+            *(path.parent for path in (*user_files.contents, *user_files.missing)),
+        ]
         self._root = Path(commonpath(folders or [Path.cwd()]))
         self._files = {
             relpath(file, self._root): (data, file.stat().st_mode) for file, data in user_files.contents.items()
@@ -40,12 +56,15 @@ class Inputs:
         missing = {
             path: reason for path, reason in user_files.missing.items() if relpath(path, self._root) not in self._files
         }
-        self._missing = [relpath(path, self._root) for path in missing]
-        left_out = {str(path): reason for path, reason in (missing | user_files.external).items()}
+        self._missing = {relpath(path, self._root): _original(path, sources) for path in missing}
+        self._parents = [relpath(path, self._root) for path in user_files.parents if not is_below(path, missing)]
+        left_out = {_original(path, sources): reason for path, reason in (missing | user_files.external).items()}
         self.record = InputRecord(files=sorted(self._files), left_out=left_out)
 
     def copy(self, directory: Path) -> None:
         """Raises OSError."""
+        for name in self._parents:
+            (directory / INPUTS / name).mkdir(parents=True, exist_ok=True)
         for name, (data, mode) in self._files.items():
             file = directory / INPUTS / name
             file.parent.mkdir(parents=True, exist_ok=True)
@@ -56,8 +75,10 @@ class Inputs:
 class RunInputs(Inputs):
     """`scenario` has the options of the command, but not yet the paths of this machine's programs."""
 
-    def __init__(self, documents: Sequence[Path], scenario: Scenario) -> None:
-        super().__init__(documents, [scenario.topology], [scenario.experiment])
+    def __init__(
+        self, documents: Sequence[Path], scenario: Scenario, sources: Mapping[Path, Path] | None = None
+    ) -> None:
+        super().__init__(documents, [scenario.topology], [scenario.experiment], sources)
         self._scenario = scenario
 
     def save(self, directory: Path, seed: int | None) -> None:
@@ -65,7 +86,7 @@ class RunInputs(Inputs):
         self.copy(directory)
         lines = [f"Repeat this run with the files in {INPUTS}/: ha run {REPEAT}"]
         lines += [f"Not copied: {file!a}: {reason}" for file, reason in self.record.left_out.items()]
-        needs = {f"{INPUTS}/{name}": str(self._root / name) for name in self._missing}
+        needs = {f"{INPUTS}/{name}": original for name, original in self._missing.items()}
         scenario = self._relocated(replace(self._scenario, seed=seed), directory)
         text = dump(scenario, comment="\n".join(lines), needs=needs)
         (directory / REPEAT).write_text(text, encoding="utf-8")
@@ -90,6 +111,13 @@ class RunInputs(Inputs):
                 if (file := self._root / name).is_relative_to(here):
                     value = value.replace(str(file), f"{'$HERE' if field == 'run' else '{here}'}/{relpath(file, here)}")
         return value
+
+
+def _original(path: Path, sources: Mapping[Path, Path]) -> str:
+    for copy in (path, *path.parents):
+        if copy in sources:
+            return str(sources[copy] / path.relative_to(copy))
+    return str(path)
 
 
 def with_inputs(run: Run, record: InputRecord | None) -> Run:

@@ -17,13 +17,18 @@ from ha.world.real.confinement.fallback import describe_protection
 from ha.world.real.confinement.policy import check_allowed
 from ha.world.real.external_programs import cache_directory
 from ha.world.real.host_files import NODE_PATHS
-from ha.world.real.mounts import describe_noexec, noexec_mount
+from ha.world.real.mounts import describe_noexec, is_below, noexec_mount
 from ha.world.real.sandbox import Sandbox
 
 _CANNOT_EXECUTE = 126
 _DENIED_FILE = re.compile(r"([^:\n]+)(?:: [^:\n]+: bad interpreter)?: Permission denied")
 _ERRORS_OF_VIEW = ("read-only file system", "value too large for defined", "resource busy", "cross-device link")
 _UNMAPPED_OWNER = re.compile(r"(?:chang(?:e|ing) (?:owner|group)|chown).*Invalid argument")
+_REFUSED_PATH = re.compile(
+    r"(?i)(?<![\w./])(/[\w./+@-]+)\W?(?:: | \()"
+    r"(?:read-only file|value too large|(?:device or )?resource busy|permission denied)"
+)
+"""A failed link or rename is not among them: programs then copy the file."""
 _LAST_LINES = 3
 """An earlier error is one that the command ignored."""
 
@@ -90,5 +95,31 @@ def explain_refused_write(output: str, sandbox: Sandbox, limitation: str) -> str
             path in line for path in (*NODE_PATHS, *sandbox.hidden)
         ):
             cause = limitation or "the private copy cannot take this change"
-            return f"{line.strip()}; {cause}. To use the real path, list it under `writable`"
+            return f"{line.strip()}; {cause}. To use the real path, list it under 'writable'"
     return None
+
+
+def suspect_lines(output: str, sandbox: Sandbox, limitation: str, directories: Sequence[str]) -> list[str]:
+    """Return the lines that read like an error which this machine has caused."""
+    return [
+        line.strip()
+        for line in output.splitlines()
+        if explain_refused_write(line, sandbox, limitation) or explain_noexec(line, None, directories)
+    ]
+
+
+def explain_ignored_error(line: str, sandbox: Sandbox, limitation: str) -> str | None:
+    """Like `explain_refused_write`, for a line that did not end the command, and may be a quote from a log.
+
+    It must be about a path that the command names, and could change without the confinement.
+    """
+    plan, refusal = sandbox.confinement, _REFUSED_PATH.search(line)
+    if plan is None or refusal is None:
+        return None
+    path = Path(os.path.realpath(refusal[1]))
+    is_named = is_below(path, list(map(Path, plan.named)))
+    is_changeable = os.access(path if os.path.lexists(path) else path.parent, os.W_OK) and not os.path.ismount(path)
+    listed = (*plan.writable, *plan.protected, *sandbox.places)
+    nearest = next((folder for folder in map(str, (path, *path.parents)) if folder in listed), None)
+    is_real = nearest in plan.writable and nearest not in (str(path), *sandbox.places)
+    return explain_refused_write(line, sandbox, limitation) if is_named and is_changeable and not is_real else None

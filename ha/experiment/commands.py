@@ -27,17 +27,24 @@ from msgspec.structs import replace
 
 from ha.concurrency import background
 from ha.experiment import command_process
-from ha.experiment.command_limits import explain_noexec, explain_refused_write, is_confined, place_for_scripts
+from ha.experiment.command_limits import (
+    explain_ignored_error,
+    explain_noexec,
+    explain_refused_write,
+    is_confined,
+    place_for_scripts,
+    suspect_lines,
+)
 from ha.experiment.failures import innermost
 from ha.experiment.node_tools import NodeTools, Reply, UnsupportedError
 from ha.experiment.output import Output
 from ha.spec import Step, Topology
 from ha.spec.machines import machines
-from ha.spec.steps import NOT_CONFINED, PRIVATE_COPY
+from ha.spec.steps import IGNORED_ERROR, NOT_CONFINED, PRIVATE_COPY
 from ha.system import Running, StepCall, StepFailedError
 from ha.system.protocols import Control, Machine, MachineLimitError, MachineShell, Restore, RestoringShell
 from ha.world import Evidence, NotAttestedError, ProcessExit
-from ha.world.real.confinement.copies import changes_since, read_changes
+from ha.world.real.confinement.copies import changes_since, read_changes, read_covered, uncover_changed
 from ha.world.real.confinement.policy import allowed_paths, plan_confinement
 from ha.world.real.confinement.view import Confinement
 from ha.world.real.folders import remove_tree
@@ -202,6 +209,7 @@ class _Command:
             copies.separate(self._node, self._world.disk_path(self._node, "files"))
         seen = copies.seen_by(self._node)
         before = await trio.to_thread.run_sync(read_changes, seen[0])
+        covered = await trio.to_thread.run_sync(read_covered, seen, self._allowed)
         scratch = Path(mkdtemp(dir=copies.directory))
         try:
             confinement = plan_confinement(self._needed(config.env), self._allowed, seen, scratch)
@@ -213,6 +221,7 @@ class _Command:
                 self._call.remark({NOT_CONFINED: limitation})
             with trio.CancelScope(shield=True):
                 self.diverted = await trio.to_thread.run_sync(changes_since, before, seen[0])
+                await trio.to_thread.run_sync(uncover_changed, seen, covered)
                 await trio.to_thread.run_sync(remove_tree, scratch)
 
     async def _attend(self, process: str, config: command_process.Config, places: list[str]) -> ProcessExit:
@@ -243,17 +252,27 @@ class _Command:
             raise MachineLimitError(f"{command} {refusal}")
         if problems := _read_report(config.problems):
             raise StepFailedError(f"{command} {problems}")
+        output = self._output.without_secrets.replace(f"{config.script}: ", "line ")
+        if end.code != 0 and (limit := self._machine_limit(config, end, output)):
+            raise MachineLimitError(f"{command} stopped: {limit}")
+        if self._call.step.refused is None:
+            self._check_ignored_errors(config, output)
         if end.code == 0:
             return
-        if limit := self._machine_limit(config, end):
-            raise MachineLimitError(f"{command} stopped: {limit}")
         how = f"signal {end.signal}" if end.code is None else f"exit code {end.code}"
         cause = self._service_problem and f"{self._service_problem}; "
         raise StepFailedError(f"{cause}{command} ended with {how}")
 
-    def _machine_limit(self, config: command_process.Config, end: ProcessExit) -> str | None:
+    def _check_ignored_errors(self, config: command_process.Config, output: str) -> None:
+        """Raise MachineLimitError for an error that the confinement has caused. Note one that it may have caused."""
+        limitation = _read_report(config.limitation)
+        for line in suspect_lines(output, config.sandbox, limitation, [config.directory, config.env["HERE"]]):
+            if limit := explain_ignored_error(line, config.sandbox, limitation):
+                raise MachineLimitError(f"the command on {self._node} went on after an error: {limit}")
+            self._call.remark({IGNORED_ERROR: line})
+
+    def _machine_limit(self, config: command_process.Config, end: ProcessExit, output: str) -> str | None:
         """Return how this machine has caused the failure of the command, if it has."""
-        output = self._output.without_secrets.replace(f"{config.script}: ", "line ")
         directories = [config.env[name] for name in ("SHARED", "HERE", "DATA") if name in config.env]
         if reason := explain_noexec(output, end.code, directories):
             return reason

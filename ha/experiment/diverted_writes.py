@@ -8,16 +8,19 @@ import msgspec
 
 from ha.check.repair import steps_of
 from ha.history import Event
-from ha.spec.steps import NOT_CONFINED, PRIVATE_COPY
+from ha.spec.steps import IGNORED_ERROR, NOT_CONFINED, PRIVATE_COPY
 
 _PATHS_SHOWN = 8
 
 
-def confinement_notes(events: Iterable[Event], of_programs: Iterable[Mapping[str, Sequence[str]]]) -> Iterator[str]:
+def confinement_notes(events: Sequence[Event], of_programs: Iterable[Mapping[str, Sequence[str]]]) -> Iterator[str]:
     """`of_programs`: the changes of each of the user's programs."""
     evidence = [step.evidence for step in steps_of(events)]
     for limitation in dict.fromkeys(str(seen[NOT_CONFINED]) for seen in evidence if NOT_CONFINED in seen):
         yield f"The {limitation}."
+    for step in steps_of(events):
+        if error := step.evidence.get(IGNORED_ERROR):
+            yield f"Step {step.index + 1} went on after a message that the sandbox may have caused: {error}"
     changes = [*(msgspec.convert(seen.get(PRIVATE_COPY, {}), dict[str, list[str]]) for seen in evidence), *of_programs]
     lists = [
         f"{kind} {_listed(paths)}"
@@ -25,7 +28,7 @@ def confinement_notes(events: Iterable[Event], of_programs: Iterable[Mapping[str
         if (paths := {path for change in changes for path in change.get(kind, ())})
     ]
     if lists:
-        yield f"Only in a private copy, not on your machine: {'; '.join(lists)}. `writable` allows a real change."
+        yield f"Only in a private copy, not on your machine: {'; '.join(lists)}. 'writable' allows a real change."
 
 
 def _listed(paths: set[str]) -> str:

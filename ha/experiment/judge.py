@@ -154,18 +154,34 @@ def _examine(
     standards = _standards(system)
     busy = standards.overload(run, _signs(observed)) if is_real else None
     results = _check(system, run)
-    checked, explanation = as_claims(results, is_overloaded=busy is not None)
+    limited = repair.limited_step(run.events)
+    checked, explanation = as_claims(results, is_overloaded=busy is not None or limited is not None)
     down = sorted({*observed.down, *(name for one in results for name in one.down)})
     claimed = [*_steps(run), *_recovered(run, observed, down), *checked, *_served(run.scenario, observed), *limits]
     if busy is not None or _is_left_broken(standards, run) or any(fault_limits.artefacts(run)):
         claimed = claims.ignore_time_limits(claimed)
+    if limited is not None:
+        claimed = [_without_blame_for_half_a_repair(claim, limited.at_s) for claim in claimed]
     decision = _decide(standards, run, observed, claimed, busy, repaired)
     checks = _checks(run, results, checked, explanation)
     notes = list(dict.fromkeys(note for one in results for note in one.notes))
     notes += repair.step_notes(run.events)
+    notes += _machine_limits(run)
     notes += _overdue_notes(observed)
     notes += fault_limits.notes(run, has_passed=decision.verdict == "pass")
     return _Examined(decision, standards.listed(claimed), checks, notes, busy.sign if busy else None, down)
+
+
+def _machine_limits(run: RecordedRun) -> Iterator[str]:
+    if step := repair.limited_step(run.events):
+        yield f"This machine cannot run step {step.index + 1}, so only safety until then was judged: {step.error}."
+
+
+def _without_blame_for_half_a_repair(claim: Claim, last_step_s: float) -> Claim:
+    if claim.checker == "crash" and claim.at_s is not None and claim.at_s < last_step_s:
+        return claim
+    needs_whole_repair = claim.checker in (*claims.TIMED, *claims.LIMITS)
+    return msgspec.structs.replace(claim, held=None) if needs_whole_repair else claim
 
 
 def violations_so_far(
@@ -265,7 +281,7 @@ def _decide(
         missed.append(f"The disks were not tested: {verdict.UNREACHED_DATA}.")
     spared = fault_limits.spared_data(observed.spared_data if standards.promises(run.scenario) else {})
     return verdict.decide(
-        before=[*fault_limits.artefacts(run), *spared, *problems, *standards.unserved(run)],
+        before=[*_machine_limits(run), *fault_limits.artefacts(run), *spared, *problems, *standards.unserved(run)],
         during=[] if experiment.missed_faults == "ignored" else missed,
         claims=claimed,
         overload=busy.reason if busy else None,

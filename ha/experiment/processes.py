@@ -8,6 +8,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from ha.check.repair import limited_step
 from ha.experiment import worlds
 from ha.experiment.diverted_writes import confinement_notes
 from ha.experiment.judge import judge
@@ -17,6 +18,7 @@ from ha.experiment.user_files import uses_private_files
 from ha.experiment.user_programs import client_options, user_versions
 from ha.history.result import Run
 from ha.spec import Scenario
+from ha.spec.problems import Problem, SpecError
 from ha.system import System
 from ha.world.real.package_versions import executables_in
 from ha.world.real.scrubbing import deletion_notes
@@ -34,7 +36,8 @@ async def run_scenario(
 ) -> Run:
     """Run a scenario. Writes history, events, disks and logs into `directory`.
 
-    Raises NotReadyError, NotSetUpError, WorldLostError and LeftoverError when there is no result.
+    Raises NotReadyError, NotSetUpError, WorldLostError and LeftoverError when there is no result. Raises SpecError
+    if this machine cannot run a command, unless safety was violated until then.
     """
     started = datetime.now(UTC)
     opened: list[RealWorld] = []
@@ -55,6 +58,9 @@ async def run_scenario(
         )
         recording.phase("check")
         run = judge(system, scenario, observed, recording, seed=seed, started=started, world="real", repeat=repeat)
+    if (step := limited_step(run.events)) and run.result.verdict != "fail":
+        field = f"steps[{step.index}].run"
+        raise SpecError([Problem(file=scenario.experiment.name, field=field, message=str(step.error))])
     used = replace(run.result, program_versions=user_versions(topology, seen), client_options=client_options(topology))
     diverted = confinement_notes(run.events, opened[0].private_copies.changes_of_programs)
     deleted = deletion_notes(directory, is_private=is_private)

@@ -20,6 +20,7 @@ import trio
 from ha.chaos import Injector
 from ha.check.before import unserved
 from ha.check.load import TimerSample, throttling
+from ha.check.repair import limited_step
 from ha.check.violation import Violation
 from ha.concurrency import background
 from ha.experiment import environment
@@ -297,6 +298,8 @@ class _Run:
         """
         running, experiment = self._running, self._experiment
         down, final_reads = list[str](), list[Operation]()
+        if limited_step(self._recording.events):  # the damage of half a repair is not the fault of the runbook
+            return not_recovered, down, final_reads
         with trio.move_on_after(_AFTER_FAILED_STEP_S) if self._has_failed_step else nullcontext():
             if not_recovered is None:
                 final_reads = await load.read_back()

@@ -23,7 +23,6 @@ from ha.experiment.services import Services
 from ha.history import StepBegin, StepEvent, StepOutcome
 from ha.spec import Experiment, Step, Target, Topology
 from ha.spec.durations import format_duration
-from ha.spec.problems import Problem, SpecError
 from ha.spec.steps import MACHINE_LIMIT, NEW, NO_EFFECT, STEP_KINDS, target_of
 from ha.spec.targets import new_node
 from ha.system import EventLog, NoLeaderSeenError, NotReadyError, Running, StepCall, StepFailedError
@@ -64,19 +63,13 @@ class StepRunner:
         """Empty for steps by hand."""
 
     async def run_procedure(self, experiment: Experiment, injector: Injector) -> bool:
-        """Run all steps from the start of the load, and the faults that follow them. Returns whether all succeeded.
-
-        Raises SpecError if this machine cannot run a command.
-        """
+        """Run all steps from the start of the load, and the faults that follow them. Returns whether all succeeded."""
         self._procedure = experiment.steps
         start = trio.current_time()
         for step in experiment.steps:
             await trio.sleep_until(max(start + step.at_s, trio.current_time() + step.after_s))
             await injector.wait_due()
             event = await self.run(step)
-            if MACHINE_LIMIT in event.evidence:
-                field = f"steps[{event.index}].run"
-                raise SpecError([Problem(file=experiment.name, field=field, message=str(event.error))])
             if not event.is_done:
                 return False
             await injector.inject([fault for fault in experiment.faults if step.name and fault.after_step == step.name])

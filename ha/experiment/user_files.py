@@ -21,6 +21,7 @@ from pathlib import Path
 from ha.experiment.shell_text import FOLDER, ShellText
 from ha.spec import Experiment, Topology
 from ha.world.real.host_files import expand_folder
+from ha.world.real.mounts import is_below
 from ha.world.real.scrubbing import has_secret
 from ha.world.real.system_programs import expanded_arguments, expanded_texts
 
@@ -28,7 +29,8 @@ FILES_MAX, BYTES_MAX = 500, 16 << 20
 _OTHER_LANGUAGES = (".js", ".mjs", ".rb", ".pl")
 _SCRIPT_SUFFIXES = (".sh", ".bash", *_OTHER_LANGUAGES)
 _ONLY_NAMED = "only named in a script or a text"
-_OF_MACHINE = re.compile(r"/+(usr|s?bin|lib\w*|etc|dev|proc|sys)/")
+_OF_MACHINE = re.compile(r"/+(usr|s?bin|lib\w*|etc|dev|proc|sys|var/lib/(etcd|kubelet))(/|$)")
+_VARIABLE = re.compile(r"\$\{?\w+\}?")
 
 
 def find_user_files(topologies: Sequence[Topology], experiments: Sequence[Experiment]) -> UserFiles:
@@ -39,9 +41,8 @@ def find_user_files(topologies: Sequence[Topology], experiments: Sequence[Experi
             files.add_arguments(arguments, here)
         for text in expanded_texts(program):
             files.add_script(text, here)
-        for name in (program.client.type, program.workload or ""):
-            if ":" in name:
-                files.add_module(name.partition(":")[0], here)
+        for name in (name for name in (program.client.type, program.workload or "") if ":" in name):
+            files.add_module(name.partition(":")[0], here)
     for step in (step for experiment in experiments for step in experiment.steps):
         if step.here is not None:
             here = Path(step.here)
@@ -50,6 +51,8 @@ def find_user_files(topologies: Sequence[Topology], experiments: Sequence[Experi
             if step.snapshot_file:
                 files.leave_out(here / step.snapshot_file, here, "a snapshot holds the Secrets of its cluster")
     files.follow()
+    if any(topology.system is None for topology in topologies):  # the disks of a System are kept in any case
+        files.external |= dict.fromkeys(sorted(files.named_folders), "a folder")
     for paths in [topology.manifests for topology in topologies] + [experiment.manifests for experiment in experiments]:
         files.external |= {Path(normpath(path)): "any value in a manifest may be a secret" for path in paths}
     return files
@@ -67,6 +70,10 @@ class UserFiles:
         """What is not copied and has no place among the copies, with the reason."""
         self.folders: list[Path] = []
         """Where modules and the files that scripts name may be."""
+        self.named_folders: set[Path] = set()
+        """A script that names a folder may read anything in it, under names that no estimate finds."""
+        self.parents: set[Path] = set()
+        """The folders of the paths that scripts name. A repetition needs them to write there."""
         self.libraries: set[str] = set()
         """The imported packages that are in none of the folders."""
         self._reasons: dict[Path, str] = {}
@@ -119,6 +126,11 @@ class UserFiles:
             reasons = self._reasons if path.is_relative_to(here) else self.external
             reasons.setdefault(Path(normpath(path)), reason)
 
+    def withhold(self, paths: Sequence[Path], reason: str) -> None:
+        """List these files and folders, and copy nothing of them."""
+        self.contents = {file: data for file, data in self.contents.items() if not is_below(file, paths)}
+        self._reasons = dict.fromkeys(paths, reason) | self._reasons
+
     def _locate(self, name: str, here: Path) -> Iterator[tuple[Path, Path]]:
         """Yield the paths for which a name in a script may stand, each with the folder that it is relative to."""
         if name.startswith(f"{FOLDER}/") or (self._has_entered_folder and not name.startswith("/")):
@@ -126,20 +138,42 @@ class UserFiles:
                 yield Path(normpath(folder / name.lstrip(f"{FOLDER}/"))), folder
 
     def _list_name(self, name: str, here: Path) -> None:
-        name = expand_folder(name)
-        if name.startswith("/") and isfile(name) and not _OF_MACHINE.match(name):
-            self.external[Path(name)] = "named by an absolute path"
+        if (absolute := expand_folder(f"{name}/").rstrip("/")).startswith("/"):
+            self._list_absolute(absolute)
+        pattern = _VARIABLE.sub("*", name.lstrip(f"{FOLDER}/"))
+        is_pattern = name.startswith(FOLDER) or (re.search(r"[*?]", name) and re.search(r"\w", pattern))
+        if name == FOLDER:
+            self.named_folders.add(here)
         for path, folder in self._locate(name, here):
+            parent = next(filter(isdir, path.parents), folder)
+            if not folder.is_relative_to(parent):
+                self.parents.add(parent)
             if isfile(path):
                 self._reasons.setdefault(path, _ONLY_NAMED)
-            elif isdir(path) and not folder.is_relative_to(path):
-                self._add_folder(path)
-                if "/" in name:  # most words of a script name nothing
+            elif isdir(path):
+                self.named_folders.add(path)
+                if not folder.is_relative_to(path):
+                    self._add_folder(path)
                     self._reasons[path] = "a folder"
-            elif name.startswith(FOLDER):
-                pattern = re.sub(r"\$\{?\w+\}?", "*", name.lstrip(f"{FOLDER}/"))
-                for match in sorted(islice(iglob(pattern, root_dir=folder), FILES_MAX)):
-                    self.leave_out(folder / match, folder, "matches a name that the shell computes")
+            elif is_pattern:
+                self._list_matches(pattern, folder)
+
+    def _list_matches(self, pattern: str, folder: Path) -> None:
+        for match in sorted(islice(iglob(pattern, root_dir=folder), FILES_MAX)):
+            self.leave_out(folder / match, folder, "matches a name that the shell computes")
+            if isdir(folder / match):
+                self.named_folders.add((folder / match).parent)
+
+    def _list_absolute(self, name: str) -> None:
+        if _OF_MACHINE.match(name):
+            return
+        path = Path(normpath(name))
+        if isfile(name):
+            self.external[Path(name)] = "named by an absolute path"
+            return
+        folder = next(filter(isdir, (path, *path.parents)))
+        if folder.name and (folder == path or any(iglob(_VARIABLE.sub("*", name)))):  # the root: a key or a URL
+            self.named_folders.add(folder)
 
     def _add_folder(self, folder: Path) -> None:
         if folder not in self.folders:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,8 +12,10 @@ from ha.spec.benchmarks import Benchmark
 from ha.spec.limits import check_totals
 from ha.spec.model import Experiment, Scenario, Topology
 from ha.spec.parameters import Parameters
-from ha.spec.problems import ROOT, Problem, Problems, Report
+from ha.spec.problems import ROOT, Problem, Problems, Report, join
 
+INPUTS = "inputs"
+"""The folder of a run directory that holds the copies of the user's files."""
 Spec: TypeAlias = Topology | Experiment | Scenario | Benchmark
 KINDS: Mapping[str, type[Spec]] = {
     "Topology": Topology,
@@ -36,6 +39,8 @@ class Document:
     """The experiment in a Scenario or a System, with its times as they are written."""
     experiment_file: Path | None = None
     """The experiment that a System names. It refers back to the System, so it is loaded only when it is needed."""
+    originals: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The entries of ``needs`` that exist only at their original place. See `ha.control.originals`."""
 
     @property
     def settable(self) -> set[str]:
@@ -43,6 +48,14 @@ class Document:
         if isinstance(self.spec, Benchmark):
             return set(self.parameters.values).union(*(other.settable for other in self.references.values()))
         return {*self.parameters.of_others, *self.part("topology").document.parameters.of_others}
+
+    def require_stored(self) -> None:
+        """Raise SpecError if it depends on `originals`."""
+        problems = Problems(str(self.path), self.lines)
+        for name, original in self.originals.items():
+            message = "is missing, and only 'ha run' uses the original"
+            problems.report(join("needs", name), message, allowed=f"a copy of {original!r} at this path")
+        problems.raise_any()
 
     def part(self, field: str) -> Part:
         """Return where the topology or the experiment of a Scenario is written."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from os.path import exists  # noqa: TID251  (the user's files are outside of every world)
+from os.path import exists, normpath  # noqa: TID251  (the user's files are outside of every world)
 from pathlib import Path
 from typing import TypeVar
 
@@ -16,7 +16,7 @@ from ha.spec.catalogue import resolve
 from ha.spec.comparison import Comparison
 from ha.spec.convert import convert
 from ha.spec.custom.file import SystemFile, default_experiment
-from ha.spec.document import KINDS, Document, LoadedScenario, Part, Spec, with_article
+from ha.spec.document import INPUTS, KINDS, Document, LoadedScenario, Part, Spec, with_article
 from ha.spec.fidelity import REAL, SIMULATED, Fidelity
 from ha.spec.foreign import own_document
 from ha.spec.kubernetes.operator_rules import with_manifests
@@ -71,6 +71,7 @@ class _FileLoader:
         self._references: dict[str, Document] = {}
         self._inline_experiment: Experiment | None = None
         self._experiment_file: Path | None = None
+        self._originals: dict[str, str] = {}
         self._with_own_experiment: Collection[str] = ()
 
     def load(self) -> Document:
@@ -98,6 +99,7 @@ class _FileLoader:
             self._parameters,
             self._inline_experiment,
             self._experiment_file,
+            self._originals,
         )
         if isinstance(spec, Scenario):
             LoadedScenario(spec, document, document.part("topology"), document.part("experiment")).check_scaled(spec)
@@ -222,7 +224,11 @@ class _FileLoader:
 
     def _check_needs(self, file: ScenarioFile) -> None:
         for name, original in file.needs.items():
-            if not exists(self._path.parent / name):  # noqa: PTH110  (never raises)
+            if exists(self._path.parent / name):  # noqa: PTH110  (never raises)
+                continue
+            if normpath(name).startswith(f"{INPUTS}/") and "\0" not in name and exists(original):  # noqa: PTH110
+                self._originals[normpath(name)] = original
+            else:
                 message = "is missing; the run did not store it, because it may hold secrets or is too large"
                 allowed = f"a copy of {original!r} at this path; if no command reads it, delete this line"
                 self._problems.report(join("needs", name), message, allowed=allowed)

@@ -64,6 +64,7 @@ def load_topology(
     Raises SpecError, also if the topology cannot run in this world.
     """
     document = load_document(resolve(path, kinds=["topology"]), parameters)
+    document.require_stored()
     part = document.part("topology") if isinstance(document.spec, Scenario) else Part(document)
     topology = part.spec
     if not isinstance(topology, Topology):
@@ -83,17 +84,24 @@ def scenario(path: Path | str, chaos: Path | str | None = None) -> Scenario:
 
 
 def load_scenario(
-    path: Path | str, chaos: Path | str | None = None, *, world: WorldName | None = None, parameters: Values = DEFAULTS
+    path: Path | str,
+    chaos: Path | str | None = None,
+    *,
+    world: WorldName | None = None,
+    parameters: Values = DEFAULTS,
+    uses_originals: bool = False,
 ) -> LoadedScenario:
     """Load what to run, from files or by name: a Topology, an Experiment or a Scenario. Raises SpecError.
 
     `chaos` is an Experiment that replaces the one of the Scenario. A Topology alone gets the default experiment: kill
     the node of the etcd leader or, if the loss of one member loses the quorum, kill and restart all nodes. An
     Experiment alone runs on the first of its topologies. A System has its own experiment.
-    `world`: the one that the caller will pass to `override`.
+    `world`: the one that the caller will pass to `override`. `uses_originals`: it supplies `Document.originals`.
     """
     files = Files(world=world, is_topology_given=chaos is not None)
     given, experiment = _load_both(files, path, chaos, parameters)
+    if not uses_originals:
+        given.require_stored()
     has_own = given.inline_experiment or given.experiment_file
     if isinstance(given.spec, Topology) and (experiment or not has_own):
         experiment = experiment or files.load(resolve(given.spec.rules.default_experiment()), parameters)

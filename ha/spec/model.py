@@ -401,8 +401,8 @@ class ScenarioFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
     needs: Annotated[
         dict[str, str],
         Meta(
-            description="Paths that must exist, relative to this file, each with the place of its original. A run "
-            "lists here what it did not copy."
+            description="What a run did not copy: paths relative to this file, each with the place of its original. "
+            "One of the two must exist."
         ),
     ] = {}
     saved_with: Annotated[

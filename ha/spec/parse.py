@@ -60,7 +60,7 @@ class Scalar(msgspec.Struct, frozen=True):
 
     def __str__(self) -> str:
         if self.value is None:
-            return "nothing"
+            return 'nothing (in YAML, a bare ~ is null; the text is "~")' if self.text == "~" else "nothing"
         if isinstance(self.value, str):
             text = self.value if len(self.value) <= 60 else self.value[:57] + "..."
             return f"{text!r} (parameter {', '.join(self.parameters)})" if self.parameters else f"{text!r}"

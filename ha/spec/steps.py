@@ -23,6 +23,8 @@ PRIVATE_COPY = "private copy"
 """The key in the evidence of a command for its diverted writes."""
 NOT_CONFINED = "not confined"
 """The key for the reason why its writes were not diverted."""
+IGNORED_ERROR = "ignored_error"
+"""The key in the evidence of a command that succeeded after an error that the confinement may have caused."""
 MACHINE_LIMIT = "machine limit"
 """The key that marks a command that this machine could not run."""
 
@@ -107,7 +109,7 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         list[Annotated[str, Meta(min_length=1, max_length=4096)]] | None,
         Meta(
             description="run: more files and folders of your machine that the command really changes. Each must "
-            "exist. A path may begin with `~`, or be relative to $HERE."
+            "exist. A path may begin with `~/` or `$HOME/`, or be relative to $HERE."
         ),
     ] = None
 

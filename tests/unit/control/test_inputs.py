@@ -1,5 +1,6 @@
 """A run directory holds what repeats the run, and nothing else of the user's."""
 
+import json
 import os
 import shutil
 from importlib.metadata import version
@@ -9,7 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from ha.control.inputs import RunInputs
-from ha.experiment.user_files import BYTES_MAX, UserFiles
+from ha.control.originals import with_originals
+from ha.experiment.user_files import BYTES_MAX, UserFiles, uses_private_files
 from ha.experiment.user_programs import client_options, user_versions
 from ha.spec.load import load_scenario, scenario
 from ha.spec.override import override
@@ -114,6 +116,7 @@ def test_versions_are_found_without_starting_a_program(file: Path, tmp_path: Pat
         ("node --env-file $HERE/admin.conf", "", "admin.conf"),
         ("python3 - < $HERE/admin.conf", "", "admin.conf"),
         ("python3 - $HERE/admin.conf", "", "admin.conf"),
+        ("cd $HERE; ls backups *.db; case $1 in *) ;; esac", "", "backups snapshot.db"),
         ("# $HERE/tool", "", ""),
         ("if A=1 sudo timeout 5 $HERE/tool $HERE/admin.conf; then :; fi", "tool", "admin.conf"),
         ('DIR="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"\necho "$($DIR/tool)"', "tool", ""),
@@ -141,3 +144,75 @@ def test_a_file_in_the_home_directory_is_listed(tmp_path: Path, monkeypatch: pyt
     files = UserFiles()
     files.add_script(f"kubectl apply -f {home}/secret.yaml >{home}/new.log", tmp_path / "here")
     assert (files.contents, list(files.left_out)) == ({}, [tmp_path / "secret.yaml"])
+
+
+def test_a_repetition_uses_the_originals_and_neither_stores_nor_changes_them(
+    file: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    first = RunInputs([], scenario(file))
+    first.save(tmp_path / "1", 7)
+    write_files(file.parent, {"tls.key": "decoy", ".env": "decoy"})
+    for old, new in ("12", "23"):
+        loaded = load_scenario(tmp_path / old / "repeat.yaml", uses_originals=True)
+        with with_originals(loaded.scenario, loaded.given) as (again, sources):
+            inputs = RunInputs([], again, sources)
+            inputs.save(tmp_path / new, 7)
+            here = Path(again.topology.system.here)
+            assert (here / ".env").read_text() == "decoy"
+            write_files(here, {".env": "changed", "web/link": "changed"})
+        assert not here.exists()
+        assert (inputs.record.files, inputs.record.left_out.keys()) == (
+            first.record.files,
+            first.record.left_out.keys(),
+        )
+        assert str(file.with_name(".env")) in capsys.readouterr().err
+    assert (file.parents[1] / "diary").read_text() == ""
+    assert not [path for path in tmp_path.glob("[123]/**/*") if path.is_file() and "decoy" in path.read_text()]
+    with pytest.raises(SpecError, match="ha run"):
+        scenario(tmp_path / "3/repeat.yaml")
+    file.with_name(".env").unlink()
+    with pytest.raises(SpecError, match=r"\.env"):
+        load_scenario(tmp_path / "3/repeat.yaml", uses_originals=True)
+
+
+def _runbook(folder: Path, step: str) -> Path:
+    head = "apiVersion: ha/v1\nkind: Experiment\nname: e\nclaim: It works.\ntopologies: [etcd-single]\nduration: 2s\n"
+    write_files(folder, {"e.yaml": f"{head}workloads: [{{type: put, clients: 1, rate: 5}}]\nsteps: [{step}]"})
+    return folder / "e.yaml"
+
+
+@pytest.mark.parametrize(
+    ("script", "is_private"),
+    [
+        ("kubectl apply -f OTHER", True),
+        ("cat OTHER/*.yaml", True),
+        ("cd ~; kubectl apply -f secret.yaml", True),
+        ("kubectl apply -f $HERE", True),
+        ("cd $HERE; kubectl apply -f m", True),
+        ("cd $HERE; cat *.db", True),
+        ("sh $HERE/m/job.sh; kubectl apply -f $HERE/m", True),
+        ("cat $HERE/a.db", True),
+        ("etcdctl snapshot save $HERE/new.db >OTHER/new.log", False),
+        ("sh $HERE/m/job.sh; ls m *.db /etc >/dev/null", False),
+        ("etcdctl --endpoints https://$ADDRESS:2379 get / --prefix", False),
+    ],
+)
+def test_whatever_a_runbook_names_may_reach_the_disks(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, script: str, *, is_private: bool
+) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path / "other"))
+    write_files(tmp_path, dict.fromkeys(["other/secret.yaml", "here/m/secret.yaml", "here/m/job.sh", "here/a.db"], ""))
+    spec = scenario(_runbook(tmp_path / "here", json.dumps({"run": script.replace("OTHER", str(tmp_path / "other"))})))
+    assert uses_private_files([spec.topology], [spec.experiment]) == is_private
+
+
+def test_a_repetition_has_the_folder_into_which_a_step_writes(tmp_path: Path) -> None:
+    write_files(tmp_path, {"out/old.db": ""})
+    file = _runbook(tmp_path, "{run: cp a $HERE/out/new.db; mkdir $HERE/new; cp a $HERE/new/a}")
+    RunInputs([], scenario(file)).save(tmp_path / "run", 7)
+    assert [path.name for path in (tmp_path / "run/inputs").rglob("*")] == ["out"]
+
+
+def test_a_bare_tilde_is_explained(tmp_path: Path) -> None:
+    with pytest.raises(SpecError, match='"~"'):
+        scenario(_runbook(tmp_path, "{run: ls, writable: [~]}"))

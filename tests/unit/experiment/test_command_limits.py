@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-import pytest
+from pathlib import Path
 
-from ha.experiment.command_limits import explain_refused_write
+import pytest
+from msgspec.structs import replace
+
+from ha.experiment.command_limits import explain_ignored_error, explain_refused_write
 from ha.world.real.confinement.view import Confinement
 from ha.world.real.sandbox import Sandbox
 
@@ -34,3 +37,22 @@ SANDBOX = Sandbox(
 )
 def test_only_an_error_of_the_confinement_is_explained(output: str, limitation: str, *, is_of_machine: bool) -> None:
     assert bool(explain_refused_write(output, SANDBOX, limitation)) == is_of_machine
+
+
+@pytest.mark.parametrize(
+    ("line", "is_of_machine"),
+    [
+        ("rm: cannot remove '{}/named': Device or resource busy", True),
+        ("line 1: cannot create {}/named/new: Read-only file system", True),
+        ("line 1: cannot create {}/writable/new: Read-only file system", False),
+        ("kubelet: open {}/other: read-only file system", False),
+        ("checking {}/named for a read-only file system", False),
+        ("ln: failed to create hard link 'a' => '{}/named': Invalid cross-device link", False),
+    ],
+)
+def test_an_ignored_error_must_be_about_a_confined_path(tmp_path: Path, line: str, *, is_of_machine: bool) -> None:
+    named, writable = tmp_path / "named", tmp_path / "writable"
+    named.mkdir()
+    writable.mkdir()
+    plan = replace(SANDBOX.confinement, named=[str(named), str(writable)], writable=[str(writable)])
+    assert bool(explain_ignored_error(line.format(tmp_path), replace(SANDBOX, confinement=plan), "")) == is_of_machine

@@ -39,6 +39,7 @@ from ha.history.result import Run, Unavailability, Window
 from ha.spec import Bound, Conviction, CountBound, Expect, Experiment, Scenario, Step, Workload
 from ha.spec.expect import LossBounds, RepairBounds
 from ha.spec.load import load_topology
+from ha.spec.steps import MACHINE_LIMIT
 from tests.unit.check.ops import create, read, unknown
 
 NODE = "control-plane-1"
@@ -248,3 +249,12 @@ async def test_expected_damage_does_not_excuse_what_else_is_down() -> None:
     violation, down = Conviction(by="abandoned-history"), ["worker-1/kubelet", "worker-2/kubelet"]
     assert judged(STALE, is_down=down, down=["kubelet"], violation=violation).result.verdict == "pass"
     assert judged(STALE, is_down=down, down=["worker-1"], violation=violation).result.verdict == "fail"
+
+
+async def test_a_limit_of_the_machine_leaves_only_violations_of_safety() -> None:
+    steps = [SAVE, replace(RESTORE, outcome="failed", error="it is mounted noexec", evidence={MACHINE_LIMIT: ""})]
+    assert judged(steps=steps, final=[], is_down=["cluster"]).result.verdict == "inconclusive"
+    result = judged(steps=steps, final=[read("o1", None, 0, 1.5, 1.6)], is_down=["cluster"]).result
+    assert (result.verdict, result.convicted_by[0]) == ("fail", "linearizability")
+    assert {"repair", "ready"}.isdisjoint(result.convicted_by)
+    assert any("noexec" in note for note in result.notes)

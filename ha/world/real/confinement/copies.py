@@ -11,12 +11,14 @@ import secrets
 import stat
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir, mkdtemp
 from typing import Literal, NamedTuple
 
-from ha.world.real.mounts import mount_of
+from ha.world.real.folders import walk_files
+from ha.world.real.mounts import is_below, mount_of
 
 OTHER_TEMPORARY = ("/var/tmp", "/tmp", "/dev/shm")  # noqa: S108  (each use has a random name)
 _NO_UPPER_LAYER = ("overlay", "nfs", "fuse", "9p", "virtiofs", "cifs", "ecryptfs")
@@ -193,6 +195,38 @@ def _directory_change(shown: Path, stored: Path, *, is_empty: bool) -> Change | 
     if _is_opaque(stored):
         return Change("deleted", 0)
     return None if stored.stat().st_mode in (mode, mode | stat.S_IRWXU) else Change("written", 0)
+
+
+def read_covered(copies: Sequence[Path], allowed: Sequence[Path]) -> dict[Path, int]:
+    """Return the paths that a command may really change although a copy covers them, each with its last change."""
+    return {
+        path: _last_change_ns(path)
+        for copy in (copies if allowed else ())
+        for path, change in read_changes(copy).items()
+        if is_below(path, allowed) or (change.kind == "deleted" and any(path in inner.parents for inner in allowed))
+    }
+
+
+def uncover_changed(copies: Sequence[Path], covered: Mapping[Path, int]) -> None:
+    """Let later commands see each real path that has changed since `read_covered`."""
+    changed = [path for path, time_ns in covered.items() if _last_change_ns(path) != time_ns]
+    for directory, layer in (layer for copy in copies for layer in _layers(copy)):
+        for stored in (layer / path.relative_to(directory) for path in changed if directory in path.parents):
+            if not os.path.lexists(stored) or stored.parent.resolve() != stored.parent:  # a link leaves the copy
+                continue
+            if stored.is_symlink() or not stored.is_dir():
+                stored.unlink()
+            elif _is_opaque(stored):
+                os.removexattr(stored, "user.overlay.opaque")
+
+
+def _last_change_ns(path: Path) -> int:
+    """Return when a file, or any file in a folder, was changed. 0: it does not exist."""
+    latest_ns = 0
+    for entry in (path, *walk_files(path)):
+        with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
+            latest_ns = max(latest_ns, entry.lstat().st_ctime_ns)
+    return latest_ns
 
 
 def changes_since(before: Mapping[Path, Change], copy: Path) -> dict[str, list[str]]:

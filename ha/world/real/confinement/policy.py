@@ -9,13 +9,15 @@ from tempfile import gettempdir
 
 from ha.spec.problems import Problem
 from ha.world.real.confinement.view import Confinement
-from ha.world.real.host_files import homes
+from ha.world.real.host_files import expand_folder, homes
 from ha.world.real.mounts import is_below
 
 
 def allowed_paths(names: Iterable[str] | None, here: str | None) -> list[Path]:
     """Return the real paths for a field ``writable``."""
-    return [_real(Path(here or ".", os.path.expanduser(name))) for name in names or ()]  # noqa: PTH111  (never raises)
+    folder = _real(here or ".")
+    expanded = (expand_folder(f"{name}/", HERE=str(folder)) for name in names or ())
+    return [_real(folder / os.path.expanduser(name)) for name in expanded]  # noqa: PTH111  (never raises)
 
 
 def check_allowed(names: Sequence[str] | None, here: str | None, file: Path | str, field: str) -> Iterator[Problem]:

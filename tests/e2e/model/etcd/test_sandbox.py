@@ -177,3 +177,17 @@ def test_a_system_on_a_noexec_mount_is_refused_with_the_mount(host: Path) -> Non
     ended = _on_decoys(host, f"mount -n -o bind,noexec host/sbin host/sbin; {HA}")
     assert (ended.returncode, ended.stderr.count(f"{host}/sbin is mounted noexec")) == (2, 2), ended.stderr
     assert "interpreted" not in ended.stderr
+
+
+def test_a_real_change_replaces_the_private_one_and_a_hidden_refusal_ends_the_run(host: Path) -> None:
+    steps = [
+        {"run": "echo private | tee ~/a ~/b; rm ~/old.db"},
+        {"run": "echo real | tee ~/a ~/old.db", "writable": ["$HOME/"]},
+        {"run": "grep real ~/a; grep real ~/old.db; grep private ~/b; echo 'log: read-only file system'"},
+        {"run": "rmdir ~/kept || true", "writable": ["$HOME/kept"]},
+    ]
+    (host / "home/kept").mkdir()
+    _write_scenario(host, steps)
+    ended = _on_decoys(host, HA)
+    assert (ended.returncode, _outcomes(host)) == (2, ["ok", "ok", "ok", "failed"]), ended.stdout + ended.stderr
+    assert (host.parent / "11:00/events.jsonl").read_text().count('"ignored_error"') == 1
