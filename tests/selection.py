@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 QUICK = "not slow and not program"
-"""The marker expression of the README's command. `.ci/run` runs its complement too."""
+"""The marker expression of the README's command. `.ci/run` and `.ci/release` share its complement."""
 
 _SLOW = (
     "tests/e2e/",
@@ -47,9 +47,73 @@ _BACKGROUND = (
     "tests/e2e/cli/test_run_simulated.py::test_unsupported",
     "tests/e2e/test_docs.py::test_commands_of_the_page_work[fuzz]",
     "tests/e2e/test_docs.py::test_commands_of_the_page_work[read-a-report]",
+    "tests/e2e/test_macos.py",
     "tests/e2e/world/test_imports.py::test_command",
 )
 """Like the tests outside `tests/e2e`, these start no cluster, and pass with a tenth of a core."""
+_RELEASE = (
+    # The project's own benchmarks, and the planted bugs that test its search.
+    "tests/e2e/cli/test_bench_clusters.py",
+    "tests/simulation/selftest/test_mutants.py::test_a_checker_reports",
+    "tests/simulation/selftest/test_mutants.py::test_a_monitor",
+    "tests/simulation/selftest/test_mutants.py::test_a_mutant_does_not_show",
+    "tests/simulation/selftest/test_store_monitors.py::test_the_query_drill",
+    # Many drawn cases. The quick tests and the gate keep a few, or fixed ones.
+    "tests/e2e/systems/test_drawn_stores.py",
+    "tests/oracle/test_oracle.py::test_no_statement_is_false",
+    "tests/properties/test_linearizability_against_brute_force.py::test_verdict_on_histories_with_revisions",
+    "tests/properties/test_transactions_against_brute_force.py::test_times_and_registers_agree",
+    "tests/simulation/model/controlplane/test_random_objects.py",
+    # Tutorials and examples.
+    "tests/e2e/cli/test_programs.py::test_the_kopf_example",
+    "tests/e2e/systems/test_redis_sentinel.py",
+    "tests/e2e/test_docs.py::test_commands_of_the_page_work[etcdctl]",
+    "tests/e2e/test_docs.py::test_commands_of_the_page_work[find-a-bug]",
+    "tests/e2e/test_docs.py::test_commands_of_the_page_work[kubectl]",
+    "tests/e2e/test_docs.py::test_commands_of_the_page_work[pods]",
+    "tests/e2e/test_docs.py::test_commands_of_the_page_work[write-an-experiment]",
+    "tests/simulation/test_questions.py",
+    # Further versions, engines and platforms for a feature that the gate tests.
+    "tests/e2e/cli/test_real_etcd.py::test_everything_holds",
+    "tests/e2e/cli/test_real_kubernetes.py::test_pods_run",
+    "tests/e2e/cli/test_real_members.py",
+    "tests/e2e/cli/test_real_program_faults.py::test_a_partition_by_hand",
+    "tests/e2e/cli/test_real_program_faults.py::test_links_between_the_real_programs_and_ours",
+    "tests/e2e/clients/test_everyday.py",
+    "tests/e2e/clients/test_write.py::test_helm_installs",
+    "tests/e2e/compare/test_dask.py",
+    "tests/e2e/fuzz/test_dask.py",
+    "tests/e2e/model/etcd/test_membership.py",
+    "tests/e2e/model/etcd/test_runbook.py::test_the_documented_disaster_recovery_works",
+    "tests/e2e/systems/test_released_scenarios.py",
+    "tests/e2e/test_docker_options.py::test_faults_reach",
+    "tests/e2e/test_docker_options.py::test_the_profile_prevents",
+    "tests/e2e/test_macos.py::test_simulations_are_compared",
+    "tests/e2e/test_macos.py::test_the_search",
+    # Long variants of a test in the gate.
+    "tests/e2e/api/test_steps.py::test_the_clients_of_the_live_view",
+    "tests/e2e/cli/test_clusters.py::test_cluster_dies_with_its_keeper",
+    "tests/e2e/cli/test_haproxy.py::test_everything_holds",
+    "tests/e2e/cli/test_run.py::test_sigkill_leaves_no_process",
+    "tests/e2e/cli/test_run.py::test_store_without_control_plane",
+    "tests/e2e/cli/test_run_simulated.py::test_ctrl_c_ends",
+    "tests/e2e/cli/test_run_simulated.py::test_repeat_command",
+    "tests/e2e/clients/test_workloads.py::test_drain_respects",
+    "tests/e2e/compare/test_short_rounds.py",
+    "tests/e2e/model/balancer/test_no_secrets.py",
+    "tests/e2e/model/etcd/test_etcdctl.py::test_clients_continue",
+    "tests/e2e/model/etcd/test_kubeadm_runbook.py",
+    "tests/e2e/model/etcd/test_runbook.py::test_a_command_that_hangs",
+    "tests/e2e/systems/test_changes.py::test_a_spare_is_judged",
+    "tests/simulation/compare/test_comparison.py",
+    "tests/simulation/determinism/test_seeds.py",
+    "tests/simulation/experiment/test_liveness.py::test_a_load_balancer",
+    "tests/simulation/model/controlplane/test_services.py",
+    "tests/simulation/test_branching.py::test_a_tree",
+    "tests/simulation/test_branching.py::test_processes_and_memory",
+)
+"""The gate leaves the slow tests among these to `.ci/release`. It must keep one of each fault, step, promise and
+command."""
 
 
 def mark(item: pytest.Item) -> None:
@@ -59,6 +123,8 @@ def mark(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.program)
     if item.nodeid.startswith(_BACKGROUND) or not item.nodeid.startswith("tests/e2e/"):
         item.add_marker(pytest.mark.background)
+    if item.nodeid.startswith((*_RELEASE, "tests/release/")) and item.get_closest_marker("slow"):
+        item.add_marker(pytest.mark.release)
 
 
 def order(items: list[pytest.Item]) -> None:

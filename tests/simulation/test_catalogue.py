@@ -1,7 +1,7 @@
 """The claim of every experiment of the catalogue holds in the simulated world.
 
 Each experiment runs on one of its topologies, in turn on the first and the last, which usually means stacked and
-external etcd. With ``HA_TOPOLOGIES=all`` it runs on all of them.
+external etcd. With ``HA_TOPOLOGIES=all`` it runs on all of them. The gate runs only `IN_GATE`.
 """
 
 from __future__ import annotations
@@ -33,8 +33,29 @@ EXPERIMENTS = [
     for spec in [load(path)]
     if isinstance(spec, Experiment)
 ]
+IN_GATE = {
+    "add-before-remove",
+    "certificates-expire",
+    "crash-while-behind",
+    "drain-through-failover",
+    "kill-etcd-leader",
+    "leases-through-hung-disk",
+    "move-to-external-etcd",
+    "move-virtual-ip",
+    "quota-exceeded",
+    "reads-without-quorum",
+    "recover-from-one-survivor",
+    "restore-from-snapshot",
+    "service-without-control-plane",
+    "stateful-set-through-partition",
+    "store-pause-new-leader",
+    "stretched-cluster",
+    "upgrade-etcd",
+    "watch-through-failover",
+}
+"""Together they have each step and each workload of the catalogue. `test_faults` injects each fault."""
 PAIRS = [
-    (name, topology)
+    pytest.param(name, topology, marks=[] if name in IN_GATE else [pytest.mark.release])
     for index, (name, spec) in enumerate(EXPERIMENTS)
     for topology in (spec.topologies if EACH else [spec.topologies[-(index % 2)]])
 ]
@@ -62,6 +83,15 @@ def test_claim_holds(name: str, topology: str) -> None:
     assert (run.result.verdict, run.result.reason) == ("pass", run.result.reason)
 
 
+def test_the_gate_has_each_step_and_each_workload() -> None:
+    kinds = {
+        name: {step.step for step in spec.steps} | {workload.type for workload in spec.workloads}
+        for name, spec in EXPERIMENTS
+    }
+    assert set().union(*(kinds[name] for name in IN_GATE)) == set().union(*kinds.values())
+
+
+@pytest.mark.release
 def test_the_default_experiment_holds_with_upstream_timings() -> None:
     spec = override(scenario("stacked-3", "kill-etcd-leader"), timings="upstream")
     light = [Workload(type="register", clients=2, rate_per_s=10), Workload(type="deployment")]

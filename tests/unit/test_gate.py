@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests import machine, programs
+from tests import machine, programs, selection
 from tests.e2e.cli import ha
 
 TESTS = Path(__file__).parents[1]
@@ -51,3 +51,10 @@ def test_only_a_test_at_idle_priority_runs_beside_a_real_run(policy, locks, monk
     monkeypatch.setattr(machine, "_acquire", taken.append)
     with machine.shared():
         assert len(taken) == locks
+
+
+def test_the_tables_name_only_tests_that_exist():
+    """After a test is renamed, it would return to the gate unnoticed."""
+    for entry in (*selection._RELEASE, *selection._BACKGROUND):
+        file, _, test = entry.partition("[")[0].partition("::")
+        assert f"def {test}" in (TESTS.parent / file).read_text(), entry

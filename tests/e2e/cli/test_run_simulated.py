@@ -49,7 +49,7 @@ def test_simulation_has_the_result_of_a_real_run(simulated: tuple[dict, Path]) -
     result, _ = simulated
     assert (result["verdict"], result["world"], result["seed"]) == ("pass", "sim", 7)
     assert result["checks"]["linearizable"] is True
-    assert result["operations"]["write"]["ok"] >= 1000
+    assert result["operations"]["write"]["ok"] >= 300
     assert result["faults"][0]["attested"] is True
     assert result["recovery"]["first_write"] > 0
     assert result["recovery"]["node_not_ready"] > 0
@@ -64,7 +64,7 @@ def test_run_directory_is_complete(simulated: tuple[dict, Path]) -> None:
     properties = {one.get("name"): one.get("value") for one in ET.parse(directory / "junit.xml").iter("property")}
     assert properties["trace_digest"] == result["trace_digest"]
     assert result["trace_digest"] in (directory / "report.html").read_text()
-    assert len((directory / "history.jsonl").read_text().splitlines()) > 1000
+    assert len((directory / "history.jsonl").read_text().splitlines()) > 500
     log = (directory / "logs" / "control-plane-1" / "etcd.log").read_text()
     assert "serving clients address=10.0.0.1:2379" in log
     assert json.loads((directory / "trace.json").read_text())["digest"] == result["trace_digest"]

@@ -17,7 +17,7 @@ from tests.programs import require
 
 DECOYS = """
 mkdir etc
-for name in passwd group hosts alternatives ld.so.cache; do [ ! -e /etc/$name ] || cp -a /etc/$name etc; done
+for name in passwd group hosts alternatives ld.so.cache; do [ ! -e /etc/$name ] || cp -RP /etc/$name etc; done
 mkdir etc/kubernetes
 mount -n --bind host/kubernetes etc/kubernetes
 mount -n --rbind etc /etc
