@@ -40,6 +40,7 @@ from ha.system import NotReadyError, StartFailedError
 from ha.systems import require_runnable, system_of
 from ha.workload import NotSetUpError
 from ha.world.real.folders import release
+from ha.world.real.linux import flush_file_system
 from ha.world.real.requirements import require_faults
 from ha.world.real.zygote.client import WorldLostError
 from ha.world.real.zygote.process import LeftoverError
@@ -183,6 +184,7 @@ def _finish(done: Run, inputs: RunInputs, directory: Path, words: Sequence[str],
 def _run_real(spec: Scenario, seed: int, directory: Path, repeat: str, *, is_watched: bool) -> Run:
     """Run in OS processes. Raises CommandError when there is no result."""
     system = system_of(spec.topology)
+    flush_file_system(directory)  # writing back a fresh installation would stall the syncs of the cluster
     gc.freeze()  # a collection that visits every imported module would stall the clients, and look like an outage
 
     async def work() -> Run:

@@ -94,3 +94,9 @@ def checked(result: int, call: str = "") -> int:
 
 def system_call(*arguments: int) -> int:
     return checked(_libc.syscall(*map(ctypes.c_long, arguments)))
+
+
+def flush_file_system(path: Path) -> None:
+    """Write back what any program has written to the file system of a path. Raises OSError if the path is missing."""
+    with closing_fd(os.open(path, os.O_RDONLY)) as fd:
+        _libc.syncfs(fd)  # it fails for the write errors of other programs, which do not concern the caller
