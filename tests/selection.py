@@ -15,14 +15,20 @@ _SLOW = (
     "tests/release/",
     "tests/simulation/",
     "tests/properties/test_bit_flips.py::test_any_flipped_bit",
+    "tests/properties/test_counterexamples.py::test_every_violation_with_revisions",
+    "tests/properties/test_etcd_messages.py::test_message_round_trips",
+    "tests/properties/test_fuzz_cases.py::test_cases_vary",
     "tests/properties/test_linearizability_against_brute_force.py::test_verdict_on_histories_with_revisions",
     "tests/properties/test_raft_chaos.py",
+    "tests/properties/test_scenario_files.py::test_any_scenario",
+    "tests/properties/test_spec_files.py",
+    "tests/properties/test_store_model.py",
+    "tests/properties/test_typed_objects.py",
 )
 _NOT_SLOW = (
     "tests/e2e/cli/test_install.py::test_kubernetes",
     "tests/e2e/test_main_job.py",
     "tests/e2e/world/test_external_programs.py",
-    "tests/simulation/test_regressions.py",
 )
 """Exceptions from `_SLOW`."""
 _PROGRAM = (
