@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import codecs
 import re
+import stat
 from collections import abc
 from functools import lru_cache
 from pathlib import Path
@@ -138,15 +139,16 @@ def read_text(path: Path, *, mebibytes_max: int = MAX_BYTES >> 20, errors: str =
         return SpecError([Problem(file=str(path), field=ROOT, message=message, allowed=allowed)])
 
     try:
-        if path.is_dir():
+        status = path.stat()  # since Python 3.14, `Path.exists` hides errors such as a missing permission
+        if stat.S_ISDIR(status.st_mode):
             raise refuse("is a directory")
-        if not path.exists():
-            raise refuse("no such file")
-        if not path.is_file():
+        if not stat.S_ISREG(status.st_mode):
             raise refuse("is not a regular file")
-        if path.stat().st_size > mebibytes_max << 20:
+        if status.st_size > mebibytes_max << 20:
             raise refuse(f"is larger than {mebibytes_max} MiB", f"at most {mebibytes_max} MiB")
         data = path.read_bytes()
+    except (FileNotFoundError, NotADirectoryError, ValueError):  # ValueError: the name contains a null character
+        raise refuse("no such file") from None
     except OSError as error:
         raise refuse(f"cannot be read: {error.strerror}") from None
     encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"

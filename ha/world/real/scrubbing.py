@@ -24,7 +24,7 @@ import subprocess
 import sys
 import time
 import zlib
-from base64 import b64encode, urlsafe_b64decode, urlsafe_b64encode
+from base64 import b64decode, b64encode, urlsafe_b64encode
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import sha256
@@ -169,7 +169,9 @@ def _marks(key: bytes) -> Iterator[bytes]:
 
 
 def _decode(text: bytes) -> bytes:
-    return urlsafe_b64decode(text[: len(text) // 4 * 4])
+    """Decode the complete groups of a text in either alphabet of base64."""
+    standard = text.replace(b"-", b"+").replace(b"_", b"/")
+    return b64decode(standard[: len(standard) // 4 * 4])
 
 
 def _has_ours(data: bytes, marks: Sequence[bytes]) -> bool:
