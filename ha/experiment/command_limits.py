@@ -33,11 +33,6 @@ _LAST_LINES = 3
 """An earlier error is one that the command ignored."""
 
 
-def is_confined(topology: Topology) -> bool:
-    """The commands of a System are not: they share files and sockets with its programs."""
-    return topology.system is None
-
-
 def check_commands(topology: Topology, steps: Mapping[str, Step], file: Path | str) -> None:
     """Warn if this machine cannot confine the commands. `steps`: by the start of their fields. Raises SpecError."""
     problems = [
@@ -48,7 +43,7 @@ def check_commands(topology: Topology, steps: Mapping[str, Step], file: Path | s
     if problems:
         raise SpecError(problems)
     has_commands = any(step.run for step in steps.values()) or topology.programs
-    if has_commands and is_confined(topology) and (refusal := confinement.probe()):
+    if has_commands and topology.rules.confines_commands and (refusal := confinement.probe()):
         protection = describe_protection(has_namespace=confinement.has_mount_namespaces())
         NOTES.warning("%s; %s", protection, refusal)
 

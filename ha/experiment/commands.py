@@ -31,7 +31,6 @@ from ha.experiment.command_limits import (
     explain_ignored_error,
     explain_noexec,
     explain_refused_write,
-    is_confined,
     place_for_scripts,
     suspect_lines,
 )
@@ -186,7 +185,7 @@ class _Command:
         config = self._prepare(topology)
         self._call.waiting(f"the command on {self._node} was still running")
         places = self._places(config.env, has_own_scratch=has_own_scratch)
-        if is_confined(topology):
+        if topology.rules.confines_commands:
             async with self._confined(config, places) as confinement:
                 config = replace(config, sandbox=replace(config.sandbox, confinement=confinement))
                 end = await self._attend(process, config, places)

@@ -51,8 +51,6 @@ def find_user_files(topologies: Sequence[Topology], experiments: Sequence[Experi
             if step.snapshot_file:
                 files.leave_out(here / step.snapshot_file, here, "a snapshot holds the Secrets of its cluster")
     files.follow()
-    if any(topology.system is None for topology in topologies):  # the disks of a System are kept in any case
-        files.external |= dict.fromkeys(sorted(files.named_folders), "a folder")
     for paths in [topology.manifests for topology in topologies] + [experiment.manifests for experiment in experiments]:
         files.external |= {Path(normpath(path)): "any value in a manifest may be a secret" for path in paths}
     return files
@@ -60,7 +58,8 @@ def find_user_files(topologies: Sequence[Topology], experiments: Sequence[Experi
 
 def uses_private_files(topologies: Sequence[Topology], experiments: Sequence[Experiment]) -> bool:
     """Whether the content of a file that is not copied may reach the disks of the nodes."""
-    return bool(find_user_files(topologies, experiments).left_out)
+    files = find_user_files(topologies, experiments)
+    return bool(files.left_out or files.named_folders)
 
 
 class UserFiles:

@@ -49,6 +49,8 @@ class Rules(ABC):
     """The benchmarks that can run it."""
     request_path: Sequence[str] = ()
     """The components that serve a request. Empty: unknown, so any fault or exit may explain an outage."""
+    confines_commands = True
+    """Whether the user's commands write to a private copy of the machine."""
     followers_refuse = False
     """Whether healthy followers may refuse requests. See `ha.check.refusals`."""
     member_targets: Mapping[str, str] = {}

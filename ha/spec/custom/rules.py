@@ -53,6 +53,7 @@ class CustomRules(Rules):
     kind = "System"
     struct = SystemSpec
     marker = "roles"
+    confines_commands = False  # they share files and sockets with the programs
     followers_refuse = True
     topology_of = staticmethod(Topology.of_system)
 
