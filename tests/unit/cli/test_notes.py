@@ -40,6 +40,6 @@ def test_another_digest_than_the_file_states_gets_a_note(tmp_path: Path, digest:
 def test_a_lower_rate_gets_a_note_whose_advice_turns_it_off() -> None:
     loaded = load_scenario("kill-etcd-leader")
     [note] = rate_note(override(loaded.scenario, real=True), loaded)
-    assert "40 requests per second, not 120" in note
+    assert "40 requests per second, not 45" in note
     advised = override(loaded.scenario, real=True, max_rate_per_s=int(note.split()[-1]))
     assert list(rate_note(advised, loaded)) == []

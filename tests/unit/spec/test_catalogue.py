@@ -11,6 +11,7 @@ from ha.spec.faults import INSTANT
 from ha.spec.load import Document, load_document, scenario, scenarios
 from ha.spec.problems import SpecError
 from ha.spec.rules import advice
+from ha.spec.timings import FAST
 from tests.unit.spec.conftest import TOPOLOGY
 
 FILES = catalogue()
@@ -73,11 +74,11 @@ def test_an_experiment_is_tuned_and_leaves_time_to_recover_from_the_last_fault(n
             assert spec.duration_s - fault.at_s - fault.for_s >= 2
 
 
-def test_the_default_experiment_makes_more_than_a_thousand_writes_in_15_seconds() -> None:
+def test_the_default_experiment_is_light_and_short_but_writes_during_every_election() -> None:
     spec = experiment("kill-etcd-leader")
     rates_per_s = {one.type: one.rate_per_s or 0 for one in spec.workloads}
-    writes_per_s = rates_per_s["create"] + rates_per_s["register"] / 2  # the other half are reads and conflicts
-    assert writes_per_s * spec.duration_s > 1100
+    assert sum(rates_per_s.values()) <= 50
+    assert 1 / rates_per_s["create"] < FAST.etcd_election / 2
     assert spec.duration_s <= 15
 
 

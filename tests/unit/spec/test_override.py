@@ -85,10 +85,10 @@ def test_the_timings_of_a_topology_can_be_overridden() -> None:
 @pytest.mark.parametrize(
     ("options", "rates"),
     [
-        ({}, [70, 50, None]),
-        ({"max_rate_per_s": 60}, [35, 25, None]),
-        ({"real": True}, [70 / 3, 50 / 3, None]),
-        ({"real": True, "max_rate_per_s": 500}, [70, 50, None]),
+        ({}, [20, 25, None]),
+        ({"max_rate_per_s": 18}, [8, 10, None]),
+        ({"real": True}, [20 * 40 / 45, 25 * 40 / 45, None]),
+        ({"real": True, "max_rate_per_s": 500}, [20, 25, None]),
     ],
 )
 def test_a_limit_lowers_all_rates_by_one_factor(options: dict, rates: list[float | None]) -> None:
