@@ -18,6 +18,7 @@ from tests.programs import require
 DECOYS = """
 mkdir etc
 for name in passwd group hosts alternatives ld.so.cache; do [ ! -e /etc/$name ] || cp -RP /etc/$name etc; done
+sed -i "s|:/root:|:$HOME:|" etc/passwd
 mkdir etc/kubernetes
 mount -n --bind host/kubernetes etc/kubernetes
 mount -n --rbind etc /etc
